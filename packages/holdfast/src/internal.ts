@@ -139,7 +139,7 @@ export {
   type Rows,
   type Saga,
   sagaOperations,
-  type JobLimit,
+  type QueueLimit,
   type SagaStep,
   type Schedule,
   scheduleOperation,
@@ -296,7 +296,8 @@ export {
   type ServiceSnapshot,
 } from './host/metrics/index.ts'
 export { FEATURES, type OperationResults, SAGA_STATUSES } from './features/index.ts'
-export { JOB_SIMULATOR_SQL, PARKED_BY_CRASHES } from './features/jobs/index.ts'
+export { PARKED_BY_CRASHES } from './execution/work/index.ts'
+export { JOB_SIMULATOR_SQL } from './features/jobs/index.ts'
 export {
   buildSimulatedCancel,
   SIMULATED_RETRY,

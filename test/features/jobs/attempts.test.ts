@@ -76,7 +76,7 @@ for (const engine of engines) {
         ['fail', 1, /^no such file$/],
         ['postpone', 0, /retry.maxDuration/],
         ['slow', 2, /`timeout`/],
-        ['forget', 2, /return complete/],
+        ['forget', 1, /return complete/],
       ] as const) {
         const found = await rig.until(encode, await rig.enqueue(encode, input), 'failed')
         assert.match(found.error ?? '', error)

@@ -7,9 +7,9 @@ import { job, saga, service, sharded } from 'holdfast'
 import { getSaga, startSaga } from 'holdfast/node'
 import { z } from 'zod'
 import { migrate } from '../../../packages/holdfast/src/db/index.ts'
-import { Lanes, PAGE_SIZE } from '../../../packages/holdfast/src/features/jobs/lanes.ts'
-import { poll, purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
-import { CANCEL_SQL } from '../../../packages/holdfast/src/features/jobs/transitions.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
+import { poll, purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
+import { CANCEL_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
 import { purgeExpired } from '../../../packages/holdfast/src/features/sagas/retention.ts'
 import { findUnassignedProblems } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
@@ -36,22 +36,6 @@ function declareFamily(stepName: string) {
   })
   return [parent, child] as const
 }
-
-test('lanes of a high priority that do not fit in memory are listed before lower ones', () => {
-  const lanes = new Lanes()
-  const [low = [], high = []] = [0, -1].map((rank) =>
-    Array.from({ length: 3 * PAGE_SIZE }, (_, index) => ({
-      tenant: '',
-      rank,
-      key: `${index}`,
-      fromMs: 0,
-    })),
-  )
-  lanes.addPage('', low.slice(0, PAGE_SIZE))
-  for (const lane of high) lanes.add(lane)
-  for (const lane of high) lanes.served(lane, null)
-  assert.ok(lanes.lanesToList.some(({ rank }) => rank < -1))
-})
 
 for (const engine of engines) {
   suite(`jobs with other features on ${engine.name}`, () => {
@@ -133,7 +117,7 @@ for (const engine of engines) {
       const countAfterPurge = async () => {
         await rig.db.query(`update hf.saga set expires_at = now() where name = 'child'`)
         await rig.db.query('update hf.job set expires_at = now()')
-        await Promise.all([purge(rig.db, -Infinity), purgeExpired(rig.db)])
+        await Promise.all([purge(rig.db, JOB_TABLE, -Infinity), purgeExpired(rig.db)])
         return (
           await rig.db.query(
             `select name from hf.job union all select name from hf.saga where name = 'child'`,
@@ -306,8 +290,15 @@ for (const engine of engines) {
         await rig.db.query('update hf.job set crashes = 3, wake_at = now() - $1::text::interval', [
           wait,
         ])
-        return (await poll(rig.db, [encode.name], -Infinity, { id: 'a', running: [] })).heldTenants
-          .length
+        return (
+          await poll(rig.db, 'job', {
+            names: [encode.name],
+            fromMs: -Infinity,
+            worker: 'a',
+            running: [],
+            mayTakeOver: true,
+          })
+        ).heldAccounts.length
       }
       assert.deepEqual([await countHeldAfter('0s'), await countHeldAfter('61s')], [1, 0])
     })

@@ -7,28 +7,29 @@ import { job } from 'holdfast'
 import { connectPostgres, httpNetwork, jobsIn, nodeWorld } from 'holdfast/node'
 import { Client } from 'pg'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { claim } from '../../../packages/holdfast/src/features/jobs/claim.ts'
-import { fence, release, renew } from '../../../packages/holdfast/src/features/jobs/lease.ts'
-import { limitsOf } from '../../../packages/holdfast/src/features/jobs/limits.ts'
-import {
-  discover,
-  listLanes,
-  listTenants,
-  poll,
-} from '../../../packages/holdfast/src/features/jobs/poll.ts'
+import { claim } from '../../../packages/holdfast/src/execution/work/claim.ts'
+import { renew } from '../../../packages/holdfast/src/execution/work/heartbeat.ts'
+import { limitsOf, release } from '../../../packages/holdfast/src/execution/work/index.ts'
+import { recordOutcomes } from '../../../packages/holdfast/src/execution/work/keys.ts'
+import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
+import { readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
+import { fence } from '../../../packages/holdfast/src/features/jobs/lease.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { database, defaults, entries, media } from './rig.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })
+const queue = { ...encode, overrideTargets: [] }
+const SWEEP = { names: ['encode'], fromMs: -Infinity, worker: 'me', running: [], mayTakeOver: true }
 const LONG = { timeoutMs: 60_000 }
 
-const insert = (status: string, offset: string): string => `
-  insert into hf.job (name, tenant, id, status, wake_at)
-  select 'encode', '', gen_random_uuid(), '${status}', now() + interval '${offset}' from generate_series(1, 2000)`
+const insert = (status: string, offset: string, account = `''`, key = `''`): string => `
+  insert into hf.job (name, tenant, id, status, wake_at, account, key)
+  select 'encode', '', gen_random_uuid(), '${status}', now() + interval '${offset}', ${account}, ${key} from generate_series(1, 2000) as n`
 
-const READS = `select (seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
-  from pg_stat_user_tables as t where relid = 'hf.job'::regclass`
+const READS = `select sum(seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
+  from pg_stat_user_tables as t where relname like 'job%'`
 
 for (const isAnalyzed of [false, true]) {
   test(`each statement reads few rows with the plan for an empty table${isAnalyzed ? ' that was analyzed' : ''}`, async (t) => {
@@ -37,8 +38,10 @@ for (const isAnalyzed of [false, true]) {
     const dump = new Client(url)
     t.after(() => Promise.all([db.close(), dump.end()]))
     await Promise.all([migrate(db, [], ALL_FEATURES), dump.connect()])
-    await db.query('alter table hf.job set (autovacuum_enabled = off)')
-    if (isAnalyzed) await db.query('analyze hf.job')
+    for (const table of ['job', 'job_account_turn', 'job_key_turn']) {
+      await db.query(`alter table hf.${table} set (autovacuum_enabled = off)`)
+      if (isAnalyzed) await db.query(`analyze hf.${table}`)
+    }
     const excessive: string[] = []
     const countReads = async (): Promise<number> => {
       await db.query('select pg_stat_force_next_flush()')
@@ -51,45 +54,53 @@ for (const isAnalyzed of [false, true]) {
       if (reads > 200) excessive.push(`${name} read ${reads}`)
       return value
     }
+    const readPage = async (fromMs: number) =>
+      (await readTurns(db, 'job', [{ name: 'encode', count: 3, fromMs }], -100))[0] ?? assert.fail()
     const runTwoJobs = async (): Promise<void> => {
-      const worker = { id: 'me', running: [] }
-      const { timersFromMs } = await poll(db, ['encode'], -Infinity, worker)
-      const seen = await discover(db, undefined)
-      await jobsIn(db).enqueueMany(encode, entries(2))
+      const { timersFromMs } = await poll(db, 'job', SWEEP)
+      const { fromMs } = await readPage(0)
+      await measure('enqueue', () => jobsIn(db).enqueueMany(encode, entries(2)))
       await db.query(insert('scheduled', '0').replace('2000', '1'))
-      await measure('poll', () => poll(db, ['encode'], timersFromMs, worker))
-      const { lanes } = await measure('discover', () => discover(db, seen))
+      await measure('poll', () => poll(db, 'job', { ...SWEEP, fromMs: timersFromMs }))
+      const { accounts } = await measure('turns', () => readPage(fromMs))
+      const offer = {
+        slots: 2,
+        accounts: accounts.map((each) => Object.assign(each, { slots: 2, isPaused: false })),
+      }
       const request = {
-        job: encode,
+        kind: JOB_TABLE,
+        queue,
         limits: limitsOf(encode, 1),
         owner: 'me/1',
-        lanes,
+        offer,
         local: [],
         timersFromMs,
       }
-      const { taken } = await measure('claim', () => claim(db, request))
-      const [one, other] = taken
-        .flatMap(({ jobs }) => jobs)
-        .map((each) => Object.assign(each, { progress: null }))
+      const { items } = await measure('claim', () => claim(db, request))
+      const [one, other] = items.map((each) => Object.assign(each, { progress: null, commits: 0 }))
       assert.ok(one && other)
-      assert.deepEqual(await measure('renew', () => renew(db, [one], 50_000)), ['held'])
-      await measure('complete', () => db.queryAll([fence(one, { kind: 'complete', json: null })]))
-      await measure('release', () => release(db, other, { status: 'failed' }))
-    }
-    const sweep = async (): Promise<void> => {
-      await measure('sweep', () => poll(db, ['encode'], -Infinity, { id: 'me', running: [] }))
-      await measure('tenants', () => listTenants(db, 'encode', ''))
-      await measure('lanes', () => listLanes(db, 'encode', [{ tenant: '', rank: -1_000, key: '' }]))
+      assert.deepEqual(await measure('renew', () => renew(db, 'job', [one])), ['held'])
+      await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))
+      await measure('release', () => release(db, 'job', other, { status: 'failed' }))
+      await measure('wake', () =>
+        recordOutcomes(db, 'job', queue, [{ scope: '', hasSucceeded: true, failures: 0 }]),
+      )
     }
 
-    await sweep()
     await runTwoJobs()
     for (const status of ['ready', 'scheduled']) await db.query(insert(status, '1 hour'), [], LONG)
-    await sweep()
+    await db.query(insert('ready', '1 hour', 'n'), [], LONG)
+    await db.query(insert('ready', '1 hour', `''`, 'n'), [], LONG)
+    await measure('sweep', () => poll(db, 'job', SWEEP))
+    await runTwoJobs()
     await dump.query('begin isolation level repeatable read; select 1')
     await db.query(insert('scheduled', '-1 hour'), [], LONG)
     for (const status of ['ready', 'running', 'completed'])
       await db.query('update hf.job set status = $1 where wake_at < now()', [status], LONG)
+    // The snapshot also keeps the turns, which have been taken before the margin for commits.
+    for (const table of ['job_account_turn', 'job_key_turn'])
+      await db.query(`delete from hf.${table}`)
+    await db.query('select pg_sleep(2)')
     await runTwoJobs()
 
     assert.deepEqual(excessive, [])

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job } from 'holdfast'
-import { purge } from '../../../packages/holdfast/src/features/jobs/poll.ts'
+import { purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { engines } from '../../support/databases.ts'
 import { isFull } from '../../support/level.ts'
 import { database, defaults, entries, eventually, Gate, JobRig, log, media } from './rig.ts'
@@ -68,7 +69,7 @@ for (const engine of engines) {
       await rig.db.query(
         `update hf.job set expires_at = expires_at - interval '7 days' where priority >= 0`,
       )
-      await purge(rig.db, -Infinity)
+      await purge(rig.db, JOB_TABLE, -Infinity)
       assert.equal((await rig.db.query('select from hf.job')).rowCount, 3)
     })
 
@@ -139,7 +140,7 @@ for (const engine of engines) {
 
     // A push checks this on PostgreSQL.
     if (isFull || engine.name === 'postgres')
-      test('a new worker reaches every key and tenant behind more blocked ones than it remembers', async () => {
+      test('a new worker reaches every key and tenant behind many that are held back', async () => {
         const encode = job(media, database, {
           ...defaults,
           key: (input) => input,
@@ -152,7 +153,7 @@ for (const engine of engines) {
           encode,
           entries(1_000, (index) => String(index % 500)),
         )
-        await rig.db.query('update hf.job set tenant = key where key::int < 250')
+        await rig.db.query('update hf.job set tenant = key, account = key where key::int < 250')
         await rig.addInstance({ jobs: [encode] })
         await eventually(() => rig.count('completed') === 500)
       })

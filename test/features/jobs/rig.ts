@@ -89,6 +89,7 @@ export class JobRig implements AsyncDisposable {
       world: this.#world,
       connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
+      shutdownGraceMs: 3_000,
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (each) => this.telemetry.push(each),
     })

@@ -193,7 +193,7 @@ function shutdownSeconds(system: System, service: Service, config: Config): numb
   const totalMs =
     config.shutdownDelayMs +
     (hasRoutes ? config.public.timeoutMs : 0) +
-    Math.max(hasWorkers ? DEADLINE_MS_MAX : 0, ...deadlinesMs) +
+    Math.max(hasWorkers ? Math.max(DEADLINE_MS_MAX, config.shutdownGraceMs) : 0, ...deadlinesMs) +
     (hasEvents(service) ? DELIVERY_MS_MAX : 0) +
     dependencies.filter(({ close }) => close !== undefined).length * DEPENDENCY_CLOSE_MS_MAX +
     SHUTDOWN_MARGIN_MS

@@ -49,6 +49,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
   readonly role?: ServiceContext['role']
+  /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 25,000 */
+  readonly shutdownGraceMs?: number | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined
   /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */

@@ -11,6 +11,8 @@
  *       releases its leases, and only then are the broker connection and the database closed. The
  *       response to an accepted request is never cut off.
  */
+import { Deadline } from '../base/time/index.ts'
+import { SHUTDOWN_GRACE_MS } from './config/config.ts'
 import { assert } from '../base/errors/index.ts'
 import { createBroker, httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
@@ -100,7 +102,11 @@ export interface HostParts extends Pick<ServiceContext, 'externalLeases' | 'pars
   readonly features: readonly Feature[]
 }
 
-function openDatabases(options: HostOptions, parts: HostParts, use: Use): ServiceDatabases {
+function openDatabases(
+  options: HostOptions,
+  parts: HostParts & Pick<ServiceContext, 'shutdown'>,
+  use: Use,
+): ServiceDatabases {
   const { features, ...adapters } = parts
   const operatorOverrides = new OperatorOverrides()
   const createHost: CreateDatabaseHost = (connections, shard) =>
@@ -118,7 +124,14 @@ function openDatabases(options: HostOptions, parts: HostParts, use: Use): Servic
 export function createServiceHost(options: HostOptions, parts: HostParts): ServiceHost {
   const { service, system, world, migrations } = options
   const dependencies = new ServiceDependencies(service, world.timers, options)
-  const databases = openDatabases(options, parts, dependencies.use)
+  const shutdown: { deadline?: Deadline } = {}
+  const beginShutdown = (): void => {
+    shutdown.deadline ??= Deadline.in(
+      world.clock,
+      options.shutdownGraceMs ?? SHUTDOWN_GRACE_MS.fallback,
+    )
+  }
+  const databases = openDatabases(options, { ...parts, shutdown }, dependencies.use)
   const serviceContext = databases.first.context
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -130,10 +143,18 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   const broker = createBroker(serviceContext, options.broker ?? httpPush)
   for (const each of databases.all)
     each.attach(rpcServer.calls, withSendSpans(broker, options.tracer))
-  const serviceHealth = databases.createHealth(() => phase)
+  const health = databases.createHealth(() => phase)
+  const serviceHealth: Health = {
+    ...health,
+    failReadiness() {
+      beginShutdown()
+      health.failReadiness()
+    },
+  }
   internals.set(serviceHealth, databases)
   servers.set(serviceHealth, rpcServer)
   const drain = async (): Promise<void> => {
+    beginShutdown()
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
     // would be rejected and redelivered.

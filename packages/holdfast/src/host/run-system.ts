@@ -250,6 +250,7 @@ async function startAll(
       public: config.public,
       access: config.access,
       role: config.role,
+      shutdownGraceMs: config.shutdownGraceMs,
       etcd: config.etcd,
       onTelemetry,
       tracer: instruments?.tracerFor(service.name),

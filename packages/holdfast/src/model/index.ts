@@ -378,7 +378,7 @@ export type { ReconciliationStatus } from './reconciliation/reconciliation-statu
 export type { ShardRate } from './sharding/shard-rate.ts'
 export type { ProjectionStatus } from './event-sourcing/projection-status.ts'
 export type { RetryPolicy } from './retry-policy.ts'
-export { type Job, job, type JobLimit, jobOperation, type JobOptions } from './jobs/job.ts'
+export { type Job, job, jobOperation, type JobOptions } from './jobs/job.ts'
 export {
   type EnqueuedJob,
   type EnqueueOptions,
@@ -427,3 +427,4 @@ export {
 export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
 export { assertTopicName, type TopicMessage } from './topic-message.ts'
 export { findExposedCommands } from './exposed-commands.ts'
+export { type KeyRate, type QueueLimit, type QueueLimits, resolveKeyRate } from './work-queue.ts'

@@ -2,6 +2,7 @@
  * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled
  * option would otherwise be ignored.
  */
+import { type Duration, durationMs } from '../base/time/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 
 /**
@@ -55,4 +56,15 @@ export function invalidDeclaration(where: string, problem: string): HoldfastErro
 export function assertPositiveInteger(where: string, name: string, value: number): void {
   if (Number.isSafeInteger(value) && value >= 1) return
   throw invalidDeclaration(where, `${name} must be a positive integer, but is ${value}`)
+}
+
+/** Converts a duration to milliseconds. @throws HF_DECLARATION_INVALID with the name of the option */
+export function optionMs(where: string, option: string, duration: Duration): number {
+  try {
+    return durationMs(duration)
+  } catch (error) {
+    throw error instanceof HoldfastError
+      ? invalidDeclaration(`${where}: ${option}`, error.detail)
+      : error
+  }
 }

@@ -1,14 +1,16 @@
 /**
  * The limits of durable retries, which sagas and jobs share.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
-import { assertKnownOptions, assertPositiveInteger } from './options.ts'
+import type { Duration } from '../base/time/index.ts'
+import { assertKnownOptions, assertPositiveInteger, optionMs } from './options.ts'
 
 /** A `retry` option with the defaults applied. */
 export interface RetryPolicy {
   readonly maxAttempts: number
   readonly maxDelayMs: number
   readonly maxDurationMs: number
+  /** If set, the exact delay after each failure. */
+  readonly delaysMs?: readonly number[]
 }
 
 /** Applies `retry` on top of `defaults`. */
@@ -22,7 +24,11 @@ export function resolveRetry(
   if (maxAttempts !== undefined) assertPositiveInteger(where, 'retry.maxAttempts', maxAttempts)
   return {
     maxAttempts: maxAttempts ?? defaults.maxAttempts,
-    maxDelayMs: maxDelay === undefined ? defaults.maxDelayMs : durationMs(maxDelay),
-    maxDurationMs: maxDuration === undefined ? defaults.maxDurationMs : durationMs(maxDuration),
+    maxDelayMs:
+      maxDelay === undefined ? defaults.maxDelayMs : optionMs(where, 'retry.maxDelay', maxDelay),
+    maxDurationMs:
+      maxDuration === undefined
+        ? defaults.maxDurationMs
+        : optionMs(where, 'retry.maxDuration', maxDuration),
   }
 }

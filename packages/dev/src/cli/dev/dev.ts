@@ -155,6 +155,7 @@ async function startWithTools(
     ...stubs.variables,
     ...issuer,
     HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+    HOLDFAST_SHUTDOWN_GRACE_MS: '3000',
   }
   const values = recordValues({ ...process.env, ...environment }, log)
   const databases = collectDatabases(config.directory)

@@ -1,7 +1,7 @@
 /**
  * JSON renderer for sagas, schedules and leaders. J1 and J2 in `json.ts` apply.
  */
-import type { JobLimit, RetryPolicy } from 'holdfast/internal'
+import type { QueueLimit, RetryPolicy } from 'holdfast/internal'
 import type { BackgroundWork, JobNode, SagaNode, StepNode } from '../background.ts'
 import { bounded, type Json } from './json-value.ts'
 
@@ -50,7 +50,7 @@ function jobJson({ retry, concurrency, rate, ...job }: JobNode): Json {
   }
 }
 
-function limitJson({ max, maxPerKey }: JobLimit): Record<keyof JobLimit, number | null> {
+function limitJson({ max, maxPerKey }: QueueLimit): Record<keyof QueueLimit, number | null> {
   return { max: max ?? null, maxPerKey: maxPerKey ?? null }
 }
 

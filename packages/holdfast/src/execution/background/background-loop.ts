@@ -2,9 +2,6 @@
  * The loop on which background work runs. It owns stopping, wakeups, sleeping while the service is
  * idle, backoff after a failure, and the error report. A worker supplies only its step.
  *
- * Workers share this loop, but not the way in which they claim work: each claim is fenced in a row
- * that the worker's transaction writes anyway (ADR 0076).
- *
  * Invariants:
  *   L1. Steps never overlap, and none begins after `stop`.
  *   L2. A wakeup is never lost. One that arrives during a step ends the wait that follows it.
@@ -77,9 +74,10 @@ export class BackgroundLoop implements BackgroundWorker {
     this.#running = this.#run(delayMs)
   }
 
-  async stop(): Promise<void> {
+  async stop(
+    { graceMs = 0, abandonMs }: Pick<LoopOptions, 'graceMs' | 'abandonMs'> = this.#options,
+  ): Promise<void> {
     const { timers } = this.#context.world
-    const { graceMs = 0, abandonMs } = this.#options
     this.#stopping.abort()
     this.#wakeup.signal()
     if (this.#running === undefined) return

@@ -12,6 +12,7 @@ import type { World } from '../../base/world/index.ts'
 import type { HandlerHooks } from './handler-hooks.ts'
 import type { MultipartParser } from './multipart.ts'
 import type { ReplicaRouter } from './replicas.ts'
+import type { Deadline } from '../../base/time/index.ts'
 import type { Role } from './role.ts'
 import type { ShardRouter } from './shards.ts'
 import type { OperatorOverrides } from '../../policy/index.ts'
@@ -47,6 +48,8 @@ export interface ServiceContext {
   readonly public?: PublicOptions | undefined
   /** @defaultValue 'all' */
   readonly role?: Role | undefined
+  /** `deadline` is set when the instance begins to drain. Running work should end by then. */
+  readonly shutdown?: { deadline?: Deadline }
   /** @defaultValue 'enforce' */
   readonly access?: AccessMode | undefined
   /** What operators have paused or limited. All shards share it. @defaultValue none */

@@ -18,8 +18,7 @@ import {
 } from '../../db/index.ts'
 import type { JobProgress, JobStatus } from '../../model/index.ts'
 import type { JobParent } from './enqueue.ts'
-import { BATCH_ROWS } from './poll.ts'
-import { CANCEL_SQL, RETRY_SQL } from './transitions.ts'
+import { BATCH_ROWS, CANCEL_SQL, RETRY_SQL } from '../../execution/work/index.ts'
 
 /** Selects the jobs that match every field that is set. */
 export interface JobFilter {
@@ -134,6 +133,9 @@ interface Batch {
   readonly until: string
 }
 
+// Another job may have taken the unique key of one that has failed.
+const RETRY = `${RETRY_SQL}, unique_key = case when expires_at is null then unique_key end`
+
 const UNTIL = 'coalesce($8::text::timestamptz, clock_timestamp())'
 
 const changeSql = (action: JobAction): string => `
@@ -142,7 +144,7 @@ const changeSql = (action: JobAction): string => `
     where ${IS_SELECTED[action]} and ($6::text is null or (tenant, id) > ($6, $7::uuid)) and enqueued_at <= ${UNTIL}
     order by tenant, id limit ${BATCH_ROWS} for no key update),
   changed as (
-    update hf.job set ${action === 'retry' ? RETRY_SQL : CANCEL_SQL} from batch
+    update hf.job set ${action === 'retry' ? RETRY : CANCEL_SQL} from batch
     where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning 1)
   select (select count(*)::int from changed), count(*) over () = ${BATCH_ROWS} as "isFull", tenant, id, ${UNTIL}::text as until
   from batch order by tenant desc, id desc limit 1`

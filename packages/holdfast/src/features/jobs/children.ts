@@ -4,7 +4,7 @@
 import { queryJobs } from './client.ts'
 import type { JobAccess } from './enqueue.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
-import { CANCEL_SQL, RETRY_SQL } from './transitions.ts'
+import { CANCEL_SQL, RETRY_SQL } from '../../execution/work/index.ts'
 
 /** A job that no longer runs. */
 export interface EndedJob {

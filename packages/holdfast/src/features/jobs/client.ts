@@ -5,6 +5,8 @@ import { toDate } from '../../base/world/index.ts'
 import { epochMs, IN_CURRENT_BUCKET } from '../../db/index.ts'
 import {
   type Job,
+  type KeyRate,
+  resolveKeyRate,
   JOB_STATUSES,
   type JobReference,
   type JobSnapshot,
@@ -12,10 +14,10 @@ import {
   type JobWriter,
   type ListOptions,
 } from '../../model/index.ts'
-import { assert } from '../../base/errors/index.ts'
+import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { enqueueJobs, type JobAccess } from './enqueue.ts'
 import { scheduleJob, unscheduleJob } from './schedules.ts'
-import { CANCEL_SQL } from './transitions.ts'
+import { CANCEL_SQL, scopeOf, setRateStatement } from '../../execution/work/index.ts'
 import { decodeValue, jobValues } from './values.ts'
 
 /** Checks that the caller may use a job, and runs one operation on it. */
@@ -29,6 +31,7 @@ export function createJobWriter(withJob: WithJob): JobWriter {
     cancel: (job, id) => withJob(job, (access) => cancelJob(access, id)),
     schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),
     unschedule: (job, id) => withJob(job, (access) => unscheduleJob(access, id)),
+    setRate: (job, key, rate) => withJob(job, (access) => setRate(access, key, rate)),
     enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
     enqueue: (job, input, options) =>
       withJob(job, async (access) => {
@@ -116,6 +119,35 @@ export async function toSnapshot<Result>(job: Job, row: SnapshotRow): Promise<Jo
       },
     })
   }
+}
+
+async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Promise<void> {
+  const { job, executor, principal } = access
+  const where = `setRate of '${job.name}'`
+  if (job.key === undefined || job.rate?.maxPerKey === undefined)
+    throw jobValues.invalidValue(
+      `${where} needs the job's \`key\`, and \`rate.maxPerKey\` as the default`,
+    )
+  const tenant = principal?.tenant ?? ''
+  const scope = scopeOf(job.name, {
+    account: tenant,
+    tenant,
+    key: jobValues.checkIdentifier(key, 'key'),
+  })
+  access.placeKey?.(key)
+  try {
+    const { text, params } = setRateStatement(
+      'job',
+      scope,
+      rate === null ? null : resolveKeyRate(where, rate),
+    )
+    await executor.query(text, params)
+  } catch (error) {
+    throw isHoldfastError(error, 'HF_DECLARATION_INVALID')
+      ? jobValues.invalidValue(error.detail, error)
+      : error
+  }
+  await access.onChange('enqueued', [])
 }
 
 async function cancelJob(access: JobAccess, id: string): ReturnType<JobWriter['cancel']> {

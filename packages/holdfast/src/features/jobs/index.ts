@@ -1,8 +1,8 @@
 /**
  * Background jobs.
  *
- * Start with `attempt.ts`, which runs one job, and `lease.ts`, which fences it. `worker.ts` finds the
- * jobs that are ready, and `claim.ts` takes them within their limits.
+ * Start with `attempt.ts`, which runs one job, and `lease.ts`, which fences it. `worker.ts` puts
+ * jobs on the work queue.
  */
 export type { JobResults } from './admin-operations.ts'
 export {
@@ -13,8 +13,7 @@ export {
   toSnapshot,
 } from './client.ts'
 export { jobsFeature } from './feature.ts'
-export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, NOTIFY_MS } from './runtime.ts'
-export { PARKED_BY_CRASHES } from './crashes.ts'
+export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL } from './runtime.ts'
 export { JOB_SIMULATOR_SQL } from './simulator-sql.ts'
 export type { JobScheduleResults, JobScheduleStatus } from './schedule-operations.ts'
 export { decodeValue, jobValues } from './values.ts'

@@ -3,19 +3,19 @@
  * does not declare, because no worker may be left to run or report their jobs.
  *
  * No index orders a queue by age. The age is the highest among the heads of its first lanes, the
- * service's jobs that became ready first, and its overdue timers and leases.
+ * lanes whose turn is next, and its overdue timers and leases.
  */
 import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
 import { type DatabaseSnapshot, JOB_STATES, type JobCounts } from '../../host/metrics/index.ts'
 import type { Service } from '../../model/index.ts'
-import { RANK_SQL } from './crashes.ts'
+import { RANK_SQL } from '../../execution/work/index.ts'
 
 /** Lower than the `COUNT_MAX` of other measurements, because it applies to each name and status. */
 const ROWS_MAX = 1_000
 const LANES_MAX = 200
 const NAMES_MAX = 500
 
-const LANE = `tenant, ${RANK_SQL}, key`
+const LANE = `account, ${RANK_SQL}, key`
 
 const scanSql = (status: string, limit: number, condition = 'true'): string => `
   (select ${LANE}, wake_at from hf.job where name = queue and status = '${status}' and ${condition} and ${isOwnedSql()}
@@ -26,27 +26,31 @@ const COUNTS = JOB_STATES.map(
 )
 
 const OLDEST_HEAD = `
-  with recursive lane(tenant, rank, key, wake_at, position) as (
+  with recursive lane(account, rank, key, wake_at, position) as (
     select *, 1 from ${scanSql('ready', 1)} as head
     union all
     select head.*, position + 1 from lane, lateral (
-      ${scanSql('ready', 1, `tenant = lane.tenant and ${RANK_SQL} = lane.rank and key > lane.key`)}
-      union all ${scanSql('ready', 1, `tenant = lane.tenant and ${RANK_SQL} > lane.rank`)}
-      union all ${scanSql('ready', 1, 'tenant > lane.tenant')} limit 1) as head
+      ${scanSql('ready', 1, `account = lane.account and ${RANK_SQL} = lane.rank and key > lane.key`)}
+      union all ${scanSql('ready', 1, `account = lane.account and ${RANK_SQL} > lane.rank`)}
+      union all ${scanSql('ready', 1, 'account > lane.account')} limit 1) as head
     where position < ${LANES_MAX})
   select min(wake_at) from lane`
+
+const OLDEST_NEXT = `
+  select min(wake_at) from (select * from hf.job_account_turn where name = queue and id > 0 order by turn_at limit ${LANES_MAX}) as next,
+    lateral (select * from hf.job_key_turn where (name, account, rank) = (queue, next.account, next.rank)
+      and turn_at >= next.from_at and id > 0 order by turn_at limit 1) as lane,
+    lateral ${scanSql('ready', 1, `(${LANE}) = (lane.account, lane.rank, lane.key) and wake_at >= lane.from_at`)} as head`
 
 const MEASURE_SQL = `
   with recursive stored(queue, position) as (
     select min(name), 1 from hf.job
     union all
     select (select min(name) from hf.job where name > queue), position + 1 from stored
-    where queue is not null and position < ${NAMES_MAX}),
-  earliest as materialized (
-    select name, wake_at from hf.job where status = 'ready' and xid > '0' and ${isOwnedSql()} order by xid limit ${ROWS_MAX})
+    where queue is not null and position < ${NAMES_MAX})
   select queue as job, queue = any($1::text[]) as "isDeclared", ${COUNTS.join(', ')},
     (extract(epoch from now() - least(now(), (${OLDEST_HEAD}),
-      (select min(wake_at) from earliest where name = queue),
+      (${OLDEST_NEXT}),
       (select wake_at from ${scanSql('scheduled', 1)} as timer),
       (select wake_at from ${scanSql('running', 1)} as lease))) * 1000)::float8 as "ageMs"
   from (select queue from stored where queue is not null union select unnest($1::text[])) as queues

@@ -104,10 +104,10 @@ export interface SlotJob {
 
 // The microseconds keep the order of a backfill.
 const ENQUEUE = `
-  insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket)
+  insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket, account)
   select name, tenant, given.id, 'ready', key, version, input,
     context || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
-    now() + ordinality * interval '1 microsecond', $2::float8, bucket
+    now() + ordinality * interval '1 microsecond', $2::float8, bucket, coalesce(nullif(tenant, ''), context->'principal'->>'id', '')
   from rows from (json_to_recordset($1::text::json) as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text)) with ordinality as given
     join hf.job_schedule as stored on stored.ctid = location`
 

@@ -8,7 +8,7 @@
  *   S2. A schedule has at most one unfinished job, apart from those that an operator has requested.
  *   S3. Every step moves a schedule into the future, even if it fails. A schedule that is due therefore
  *       waits for at most one step of each other schedule.
- *   S4. Only sweeps scan from the beginning, as in P3 of `poll.ts`.
+ *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.
  */
 import { formatTimestamp, uuid } from '../../base/world/index.ts'
 import {
@@ -19,7 +19,7 @@ import {
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Job } from '../../model/index.ts'
 import { deriveKey } from './idempotency-key.ts'
-import { sweepIntervalMs } from './poll.ts'
+import { sweepIntervalMs } from '../../execution/work/index.ts'
 import type { JobRuntime } from './runtime.ts'
 import {
   advanceCursors,

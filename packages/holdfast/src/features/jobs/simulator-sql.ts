@@ -3,25 +3,28 @@
  */
 import { isHeldSql, isOwnedSql } from '../../db/index.ts'
 import type { DueWork } from '../../execution/background/index.ts'
-import { CRASHES_PARKED } from './crashes.ts'
-import { type Limits, limitsOf } from './limits.ts'
-import { CANCEL_SQL, setStatusSql } from './transitions.ts'
-
-/** Matches `scopeOf`. */
-const KEY_SCOPE = `array_to_json(array[job.name, job.tenant, job.key])::text`
+import {
+  CANCEL_SQL,
+  CRASHES_PARKED,
+  type Limits,
+  limitsOf,
+  SCOPE_SQL,
+  setStatusSql,
+} from '../../execution/work/index.ts'
 
 /** Returns the SQL for the time from which a scope has fewer than `max` starts, or for null. */
 function selectWindowEnd(scope: string, max: number): string {
   if (max === Infinity) return 'null::timestamptz'
   return `(select max(expires_at) from (
     select expires_at, sum(count) over (order by expires_at desc) as starts
-    from hf.job_start where scope = ${scope}) as recent where starts >= ${max})`
+    from hf.job_start where scope = ${scope}) as recent where starts >= coalesce((select max from hf.job_rate where scope = ${scope}), ${max}))`
 }
 
 function selectRateEnd(limits: readonly Limits[]): string {
   const ends = limits.map(
-    ({ name, starts, startsPerKey }) => `case when job.name = '${name}' then
-      greatest(${selectWindowEnd(`'${name}'`, starts)}, ${selectWindowEnd(KEY_SCOPE, startsPerKey)}) end`,
+    ({ name, starts, startsPerKey, failuresPerKey }) => `case when job.name = '${name}' then
+      greatest(${selectWindowEnd(`'${name}'`, starts)}, ${selectWindowEnd(SCOPE_SQL, startsPerKey)},
+        (select retry_at from hf.job_breaker where scope = ${SCOPE_SQL} and failures >= '${failuresPerKey}'::float8 and retry_at > now())) end`,
   )
   return `coalesce(${[...ends, 'null::timestamptz'].join(', ')})`
 }
@@ -34,7 +37,9 @@ export const JOB_DUE_WORK: DueWork = {
   table: 'hf.job',
   query: (services, { service, shards }) => {
     const jobs = services.find(({ name }) => name === service)?.jobs ?? []
-    const limits = jobs.flatMap((job) => (job.rate === undefined ? [] : limitsOf(job, shards)))
+    const limits = jobs.flatMap((job) =>
+      (job.rate ?? job.breaker) === undefined ? [] : limitsOf(job, shards),
+    )
     return `
       with running as materialized (select name from hf.job where status = 'running')
       select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,

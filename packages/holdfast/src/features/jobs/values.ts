@@ -5,6 +5,7 @@ import { types } from 'node:util'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import type { Clock } from '../../base/world/index.ts'
 import { StoredValues } from '../../execution/background/index.ts'
+import type { DueTime } from '../../execution/work/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
 import { unstorable } from '../../model/serialization/index.ts'
 
@@ -42,11 +43,6 @@ export async function decodeValue(
   if (schema === undefined) throw invalidValue(`this release has no schema for ${what}`)
   return parseStored(schema, job, text === null ? undefined : JSON.parse(text), version, what)
 }
-
-/** A time that is relative to the database's clock, or absolute. */
-export type DueTime =
-  | { readonly inMs: number; readonly atMs?: never }
-  | { readonly atMs: number; readonly inMs?: never }
 
 /** Checks a delay. It may be zero, because it is often computed. */
 export function toDueTime(delay: Duration | Date, clock: Clock): DueTime {

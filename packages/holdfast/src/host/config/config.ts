@@ -44,6 +44,8 @@ export interface Config extends ReplicaConfig {
   readonly servicePorts: ReadonlyMap<string, number>
   /** How long requests are still served after readiness starts to fail, in ms. */
   readonly shutdownDelayMs: number
+  /** How long running jobs may continue after readiness starts to fail, in ms. */
+  readonly shutdownGraceMs: number
   readonly directory: string
   readonly poolSize: number
   /** The database server for all services, or `undefined` to use embedded databases. */
@@ -108,6 +110,12 @@ export function readConfig(environment: Environment, system: System): Config {
     },
     port,
     servicePorts: readServicePorts(environment, system, { services, port }, problems),
+    shutdownGraceMs: readInteger(
+      environment,
+      'HOLDFAST_SHUTDOWN_GRACE_MS',
+      SHUTDOWN_GRACE_MS,
+      problems,
+    ),
     shutdownDelayMs: readShutdownDelay(environment, problems),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
     poolSize: readInteger(
@@ -225,6 +233,9 @@ function readServicePorts(
   }
   return ports
 }
+
+/** Kubernetes, ECS and Heroku kill a process 30 seconds after asking it to stop. */
+export const SHUTDOWN_GRACE_MS = { fallback: 25_000, min: 0, max: 86_400_000 }
 
 /**
  * Only production has a load balancer to wait for. In a rolling restart, nginx by default avoids the

@@ -152,7 +152,7 @@ export interface SagaCounts {
 }
 
 /** The statuses in which jobs are counted. */
-export const JOB_STATES = ['scheduled', 'ready', 'running', 'parked', 'failed'] as const
+export const JOB_STATES = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'failed'] as const
 
 /** The jobs with one name. From 1,000 on, a count is a lower bound. */
 export interface JobCounts {

@@ -2,6 +2,7 @@
  * The `jobs` object of a handler's context, which enqueues, reads and cancels jobs.
  */
 import type { Duration } from '../../base/time/index.ts'
+import type { KeyRate } from '../work-queue.ts'
 
 /** Identifies a declared job and carries the types of its input and its result. */
 export interface JobReference<Input = never, Result = unknown> {
@@ -15,6 +16,7 @@ export const JOB_STATUSES = [
   'scheduled',
   'ready',
   'running',
+  'blocked',
   'parked',
   'completed',
   'failed',
@@ -24,7 +26,8 @@ export const JOB_STATUSES = [
 /**
  * - `scheduled`: it waits for its delay or its next attempt.
  * - `ready`: it waits for a worker or a limit.
- * - `parked`: its stored values cannot be read, or it keeps crashing its process.
+ * - `blocked`: it waits for an earlier job with its `uniqueKey`.
+ * - `parked`: its stored values cannot be read, its `onFailed` throws, or it keeps crashing its process.
  * - `completed`, `failed` and `canceled` are final, unless an operator retries a failed job.
  */
 export type JobStatus = (typeof JOB_STATUSES)[number]
@@ -61,7 +64,7 @@ export interface EnqueueOptions {
   /** A duration, or a time at most 366 days ahead, by the database's clock. @defaultValue none */
   readonly delay?: Duration | Date | undefined
   /**
-   * An integer from -100 to 100. Among one tenant's ready jobs with this name, higher ones start first.
+   * An integer from -100 to 100. Among one account's ready jobs with this name, higher ones start first.
    *
    * @defaultValue 0
    */
@@ -143,6 +146,13 @@ export interface JobWriter extends JobReader {
    * `too-late` if it has completed or failed.
    */
   cancel(job: JobReference, id: string): Promise<'canceled' | 'too-late' | 'not-found'>
+  /**
+   * Sets the rate of one of the current tenant's keys, also for jobs that are waiting. `null` returns it to the
+   * job's `rate.maxPerKey`. Earlier starts count until the end of their own period.
+   *
+   * @throws HF_JOB_INVALID (effect none) if the rate is invalid, or the job lacks `key` or `rate.maxPerKey`.
+   */
+  setRate(job: JobReference, key: string, rate: KeyRate | null): Promise<void>
   /**
    * Creates or replaces a schedule. Each slot enqueues the job once, for the current principal. A slot
    * is skipped while the previous job is unfinished, and of several missed slots only the latest counts.

@@ -1,26 +1,20 @@
 /**
  * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0088).
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/index.ts'
 import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
 import { deepFreeze } from '../freeze.ts'
-import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from '../options.ts'
+import { assertKnownOptions, assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 import type { PrincipalContext } from '../principal.ts'
-import { resolveRetry, type RetryPolicy } from '../retry-policy.ts'
+import type { TransactionContext } from '../handler.ts'
+import { type QueueLimits, type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
+import type { RetryPolicy } from '../retry-policy.ts'
 import type { InputOf, OutputOf, Schema } from '../schema.ts'
 import type { ShardKey, ShardKeyFunction } from '../sharding/sharding-options.ts'
 import type { MaybeSharded } from '../sharding/sharding.ts'
 import { findCallerLocation } from '../source-location.ts'
 import type { JobReference } from './job-client.ts'
 import type { JobContext, JobEnding } from './job-context.ts'
-
-/** Limits across all instances, from 1 to 10,000. The shards of a service divide `max` evenly. */
-export interface JobLimit {
-  /** For all jobs with this name. @defaultValue no limit */
-  readonly max?: number | undefined
-  /** For each `key`, or without one for each tenant. @defaultValue no limit */
-  readonly maxPerKey?: number | undefined
-}
 
 /** The schemas, the function and the limits of a job. */
 export interface JobOptions<
@@ -29,7 +23,7 @@ export interface JobOptions<
   I extends Schema,
   R extends Schema,
   P extends Schema,
-> {
+> extends QueueOptions {
   /** Identifies the job in its service's database, such as `'export'`. */
   readonly name: string
   /** The input, the result and the checkpoint are each stored as JSON of at most 1 MiB. */
@@ -44,35 +38,31 @@ export interface JobOptions<
   ) => Promise<InputOf<R> | JobEnding> | InputOf<R> | JobEnding
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
-  /** The delay between attempts starts at 1 second and doubles, with jitter. */
-  readonly retry?: {
-    /** @defaultValue 10 */
-    readonly maxAttempts?: number
-    /** @defaultValue '1h' */
-    readonly maxDelay?: Duration
-    /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
-    readonly maxDuration?: Duration
-  }
   /**
-   * Groups a tenant's jobs, for example by customer. The groups take turns, and `maxPerKey` applies
+   * Runs in the transaction that records the final failure, but not after a cancellation. If it throws, the
+   * job is parked, and only this function is tried again. `error` is that of `JobSnapshot`.
+   */
+  readonly onFailed?: (
+    context: TransactionContext<C, Tx> & {
+      readonly id: string
+      readonly input: OutputOf<I>
+      readonly error: string
+    },
+  ) => unknown
+  /**
+   * Groups a tenant's jobs, for example by customer. The groups take turns, and `maxPerKey` and `breaker` apply
    * to each. It returns 1 to 255 characters, and is evaluated when the job is enqueued.
    *
-   * @defaultValue each tenant is one group
+   * @defaultValue each account is one group
    */
   readonly key?: (input: OutputOf<I>) => string
-  /** How many attempts run at once. One tenant gets three quarters of `max` and of `perInstance`. */
-  readonly concurrency?: JobLimit & {
-    /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
-    readonly perInstance?: number
-  }
-  /** How many attempts start in any period of the length `per`. @defaultValue no limit */
-  readonly rate?: JobLimit & { readonly per: Duration }
   /**
-   * What happens when a job is enqueued with a `uniqueKey` that is in use.
+   * What happens to an earlier job with the same `uniqueKey` that has not started. If it has, the new job is
+   * enqueued, and starts after the earlier one has ended.
    *
-   * - `'ignore'`: nothing. A key is in use until its job has finished.
-   * - `'replace'`: the earlier job gets the new input, options and principal. A key is in use until
-   *   its job first starts. With a `delay`, this debounces.
+   * - `'ignore'`: it keeps its input and options, and starts after this transaction has committed.
+   * - `'replace'`: it gets the new input, options and principal. With a `delay`, this debounces. An earlier
+   *   job that has started is canceled instead of being retried.
    *
    * @defaultValue 'ignore'
    */
@@ -94,7 +84,8 @@ export type JobShardKey<C, Input, IsSharded> = [IsSharded] extends [true]
   : unknown
 
 /** A declared job, with the defaults applied. List it in its service's `jobs`. */
-export interface Job<Input = never, Result = unknown> extends JobReference<Input, Result> {
+export interface Job<Input = never, Result = unknown>
+  extends JobReference<Input, Result>, QueueLimits {
   readonly service: string
   /** The principal schema of the service's contract, if it has one. */
   readonly principal: Schema | undefined
@@ -105,8 +96,7 @@ export interface Job<Input = never, Result = unknown> extends JobReference<Input
   readonly timeoutMs: number
   readonly retry: RetryPolicy
   readonly key?: ((input: never) => unknown) | undefined
-  readonly concurrency: JobLimit & { readonly perInstance: number }
-  readonly rate?: (JobLimit & { readonly perMs: number }) | undefined
+  readonly onFailed?: ((context: never) => unknown) | undefined
   readonly onDuplicate: 'ignore' | 'replace'
   readonly retentionMs: number
   readonly version: number
@@ -129,6 +119,8 @@ const OPTIONS: readonly string[] = [
   'key',
   'concurrency',
   'rate',
+  'breaker',
+  'onFailed',
   'onDuplicate',
   'retention',
   'version',
@@ -137,9 +129,6 @@ const OPTIONS: readonly string[] = [
 ]
 
 const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
-const LIMIT_MAX = 10_000
-const PER_INSTANCE_MAX = 1_000
-const RETRY_DEFAULT = { maxAttempts: 10, maxDelayMs: 3_600_000, maxDurationMs: 7 * 86_400_000 }
 
 /**
  * Declares a job of the service that implements `contract` and owns `db`. It exists only if the
@@ -171,13 +160,11 @@ export function job<
   options: JobOptions<C, Tx, I, R, P> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Job<InputOf<I>, OutputOf<R>> {
-  const { name, input, result, checkpoint, run, key, concurrency = {}, rate } = options
+  const { name, input, result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
-  const { perInstance = 20 } = concurrency
   const where = `job '${name}'`
   assertKnownOptions(where, options, OPTIONS)
   assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace'])
-  assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
   const declared: Job<InputOf<I>, OutputOf<R>> = {
     name,
     service: contract['~contract'].name,
@@ -186,16 +173,12 @@ export function job<
     result,
     checkpoint,
     run,
-    timeoutMs: durationMs(options.timeout ?? '1h'),
-    retry: resolveRetry(where, RETRY_DEFAULT, options.retry),
+    timeoutMs: optionMs(where, 'timeout', options.timeout ?? '1h'),
+    ...resolveQueueOptions(where, options),
     key,
-    concurrency: {
-      ...checkLimit(`${where}: concurrency`, concurrency, 'perInstance'),
-      perInstance,
-    },
-    rate: rate && { ...checkLimit(`${where}: rate`, rate, 'per'), perMs: durationMs(rate.per) },
+    onFailed,
     onDuplicate,
-    retentionMs: durationMs(options.retention ?? '7d'),
+    retentionMs: optionMs(where, 'retention', options.retention ?? '7d'),
     version,
     upcast,
     // The service checks that this is a function.
@@ -223,21 +206,17 @@ export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
   }
 }
 
-function checkLimit(where: string, limit: JobLimit, otherOption: string): JobLimit {
-  assertKnownOptions(where, limit, ['max', 'maxPerKey', otherOption])
-  const { max, maxPerKey } = limit
-  if (max !== undefined) assertCount(where, 'max', max, LIMIT_MAX)
-  if (maxPerKey !== undefined) assertCount(where, 'maxPerKey', maxPerKey, LIMIT_MAX)
-  return { max, maxPerKey }
-}
-
 function findProblem(declared: Job): string | undefined {
   const { name, input, result = input, checkpoint = input, run, key, concurrency, rate } = declared
   if (typeof name !== 'string' || !NAME_PATTERN.test(name))
     return `the name must match ${NAME_PATTERN.source}`
   for (const [option, value] of Object.entries({ input, result, checkpoint }))
     if (!('~standard' in Object(value))) return `${option} must be a schema`
-  for (const [option, value] of Object.entries({ run, key: key ?? run }))
+  for (const [option, value] of Object.entries({
+    run,
+    key: key ?? run,
+    onFailed: declared.onFailed ?? run,
+  }))
     if (typeof value !== 'function') return `${option} must be a function`
   if (rate !== undefined && (rate.max ?? rate.maxPerKey) === undefined)
     return 'rate needs `max` or `maxPerKey`'

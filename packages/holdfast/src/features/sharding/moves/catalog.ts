@@ -258,7 +258,7 @@ const SELECT_TABLES = `
     'triggers', array(
       select json_build_object('name', tgname, 'firesOnReplica', tgenabled <> 'O') from pg_trigger
       where tgrelid = any(tree.oids) and not tgisinternal and tgenabled <> 'D' and tgparentid = 0
-        and not (c.relnamespace = 'hf'::regnamespace and tgname in ('job_ended', 'saga_ended')) order by tgname),
+        and not (c.relnamespace = 'hf'::regnamespace and tgname in ('job_ended', 'saga_ended', 'work_inserted', 'work_updated', 'work_copied')) order by tgname),
     'isTable', not exists (select from pg_class where oid = any(tree.oids) and relkind not in ('r', 'p')),
     'usesInheritance', c.relkind = 'r' and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)),
     'isLogged', not exists (select from pg_class where oid = any(tree.oids) and relpersistence <> 'p'),

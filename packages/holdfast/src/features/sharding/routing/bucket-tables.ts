@@ -35,6 +35,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'outbox',
   'cancelable_event',
   'job',
+  'job_rate',
   'job_schedule',
   'job_start',
   'pushed_event',
@@ -58,6 +59,9 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'subscription',
   // These describe one database, and each shard keeps its own.
   'heartbeat',
+  'job_account_turn',
+  'job_breaker',
+  'job_key_turn',
   'lease',
   'migration',
   'migration_progress',

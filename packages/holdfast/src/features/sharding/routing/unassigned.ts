@@ -55,6 +55,13 @@ export async function prepareUnassignedRows(source: Source, target: Database): P
 export async function findUnassignedProblems(source: Source): Promise<readonly string[]> {
   try {
     await assignAll(source, 'check')
+    if (
+      (await source.database.query(`select from hf.job_rate where ${IS_UNASSIGNED} limit 1`))
+        .rowCount > 0
+    )
+      return [
+        `a rate in hf.job_rate was set before the service was sharded. Call setRate again for each row with ${IS_UNASSIGNED}`,
+      ]
     return []
   } catch (error) {
     if (!isHoldfastError(error, 'HF_SHARD_MISMATCH')) throw error

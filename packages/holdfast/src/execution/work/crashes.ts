@@ -1,0 +1,55 @@
+/**
+ * Finds and parks an item that kills its process.
+ *
+ * Invariants:
+ *   K1. A crash is not a failed attempt.
+ *   K2. An item that has crashed precedes its account's others, so a backlog cannot delay the verdict.
+ *   K3. A worker starts suspects one at a time, so that only the count of the cause keeps growing.
+ *       An item can take days, so the next one starts once it has survived for a while.
+ *   K4. An account's other items with the name wait up to a minute for a likely cause, and all stop while
+ *       `PARKED_PER_ACCOUNT_MAX` are parked. So its crashes do not grow with its backlog.
+ */
+
+/** The highest priority that an item can be enqueued with. */
+export const PRIORITY_MAX = 100
+
+/** After this many crashes in a row, an item waits for an operator. */
+export const CRASHES_PARKED = 6
+
+const CRASHES_SUSPECT = 2
+const PARKED_PER_ACCOUNT_MAX = 3
+
+/** An account's ready items start in ascending order of this (K2). */
+export const RANK_SQL: string = `(case when crashes > 0 then -${PRIORITY_MAX} - crashes else -priority end)`
+
+/** True for an item that has crashed although it ran as a suspect. */
+export const IS_LIKELY_CAUSE_SQL: string = `(crashes > ${CRASHES_SUSPECT} and expires_at is null)`
+
+/** The stored error of an item that crashes have parked. */
+export const PARKED_BY_CRASHES: string = `Its process stopped ${CRASHES_PARKED} times in a row while running it, and it needs an operator: its code may exhaust the memory or block the event loop. ${PARKED_PER_ACCOUNT_MAX} such items of one account stop its other items with this name`
+
+/** An account whose items have to wait (K4). Unless it is stopped, its suspects still run. */
+export interface HeldAccount {
+  readonly name: string
+  readonly account: string
+  readonly isStopped: boolean
+}
+
+/** Selects each `HeldAccount`. */
+export const selectHeldAccounts = (table: string): string => `
+  select name, account, count(*) filter (where status = 'parked') >= ${PARKED_PER_ACCOUNT_MAX} as "isStopped"
+  from (select name, account, status, started_at, wake_at from hf.${table} where ${IS_LIKELY_CAUSE_SQL} order by crashes) as item
+  where account <> '' group by name, account
+  having count(*) filter (where status = 'parked') >= ${PARKED_PER_ACCOUNT_MAX}
+    or bool_or(case status when 'ready' then wake_at when 'running' then started_at end > now() - interval '1 minute')`
+
+/** Returns the lowest rank that a worker may start (K3). */
+export function rankMin(mayStartSuspect: boolean): number {
+  return -PRIORITY_MAX - (mayStartSuspect ? CRASHES_PARKED : CRASHES_SUSPECT - 1)
+}
+
+/** Returns how long an item of this rank keeps other suspects from starting, or 0 if it is none (K3). */
+export function isolationMs(rank: number): number {
+  const crashes = -PRIORITY_MAX - rank
+  return crashes < CRASHES_SUSPECT ? 0 : 1_000 * 15 ** (crashes - CRASHES_SUSPECT)
+}

@@ -1,0 +1,160 @@
+/**
+ * Renews the leases of a worker's attempts with one statement, which also saves their progress and
+ * finds cancellations. It has its own connection, so that a busy pool does not cost items their leases.
+ */
+import { type Database, isHeldSql, isOwnedSql } from '../../db/index.ts'
+import { BackgroundLoop } from '../background/index.ts'
+import type { ServiceContext } from '../context/index.ts'
+import type { Lease, QueueDefinition, WorkAttempt } from './kind.ts'
+import { select } from './poll.ts'
+import { LEASE_MS, renewSql } from './transitions.ts'
+
+const TICK_MS = 1_000
+const IDLE_MS = 60_000
+const RENEW_AFTER_MS = 1_500
+const TIMEOUT = { timeoutMs: 3_000 }
+
+/** A live worker renews its leases within this time after the database has returned. */
+export const RENEWAL_MS_MAX = 5_000
+
+/** A lease that has not been confirmed for this long is about to expire. */
+export const UNCONFIRMED_MS_MAX: number = LEASE_MS - 500
+
+interface Held {
+  readonly attempt: WorkAttempt
+  readonly queue: QueueDefinition
+  /** A monotonic time before the last renewal. */
+  confirmedMs: number
+  cancelExpiry?: () => void
+}
+
+/** The heartbeat of one worker. */
+export class LeaseKeeper {
+  readonly #context: ServiceContext
+  readonly #table: string
+  readonly #held = new Set<Held>()
+  readonly #loop: BackgroundLoop
+  #dedicated: Database | undefined
+  #isIdle = true
+  #isUrgent = false
+
+  constructor(context: ServiceContext, table: string) {
+    this.#context = context
+    this.#table = table
+    this.#loop = new BackgroundLoop(context, {
+      name: `${table} heartbeat`,
+      step: () => this.#step(),
+    })
+  }
+
+  get attempts(): readonly WorkAttempt[] {
+    return [...this.#held].map(({ attempt }) => attempt)
+  }
+
+  start(): void {
+    this.#dedicated = this.#context.database.openDedicated?.()
+    this.#loop.start()
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop()
+    await this.#dedicated?.close()
+  }
+
+  /** Runs an attempt, and renews its lease meanwhile. */
+  run(
+    attempt: WorkAttempt,
+    queue: QueueDefinition,
+    claimedMs: number,
+  ): ReturnType<WorkAttempt['run']> {
+    const held: Held = { attempt, queue, confirmedMs: claimedMs }
+    this.#held.add(held)
+    if (this.#isIdle) this.#loop.wake()
+    return attempt.run().finally(() => {
+      held.cancelExpiry?.()
+      this.#held.delete(held)
+    })
+  }
+
+  /** Looks for cancellations now. */
+  check(): void {
+    this.#isUrgent = true
+    this.#loop.wake()
+  }
+
+  async #step(): Promise<number> {
+    const { database, world } = this.#context
+    const dueMs = this.#isUrgent ? Infinity : world.clock.monotonicMs() - RENEW_AFTER_MS
+    const due = [...this.#held].filter(
+      (each) => each.attempt.hasNewProgress || each.confirmedMs <= dueMs,
+    )
+    this.#isUrgent = false
+    const moved = due.length === 0 ? [] : await this.#renew(this.#dedicated ?? database, due)
+    await Promise.all(moved.map((each) => this.#renewMoved(each)))
+    this.#isIdle = this.#held.size === 0
+    return this.#isIdle ? IDLE_MS : TICK_MS
+  }
+
+  /** An attempt follows its bucket, unless it would exceed the new shard's part of a limit. */
+  async #renewMoved(held: Held): Promise<void> {
+    const { attempt, queue } = held
+    if (queue.concurrency.max !== undefined) attempt.interrupt('handover')
+    const { database } =
+      this.#context.shards?.contextFor({ bucket: attempt.lease.bucket }) ?? this.#context
+    await this.#renew(database, [held])
+  }
+
+  /** Returns the attempts whose buckets the database does not own. */
+  async #renew(database: Database, due: readonly Held[]): Promise<readonly Held[]> {
+    const { clock, timers } = this.#context.world
+    const sentMs = clock.monotonicMs()
+    for (const { attempt } of due) attempt.hasNewProgress = false
+    const leases = due.map(({ attempt }) => attempt.lease)
+    const states = await renew(database, this.#table, leases).catch((error: unknown) => {
+      this.#loop.report(error)
+      return undefined
+    })
+    for (const [index, held] of due.entries()) {
+      const state = states?.[index]
+      if (state === 'elsewhere' || !this.#held.has(held)) continue
+      held.cancelExpiry?.()
+      if (state === 'held' || state === 'canceled') held.confirmedMs = sentMs
+      if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
+      const leftMs = Math.max(0, held.confirmedMs + UNCONFIRMED_MS_MAX - clock.monotonicMs())
+      // No other worker can open an embedded database.
+      if (state === undefined && !database.exclusive)
+        held.cancelExpiry = timers.after(leftMs, () => held.attempt.interrupt('unconfirmed'))
+    }
+    return due.filter((_, index) => states?.[index] === 'elsewhere')
+  }
+}
+
+/** `elsewhere` means that the database does not own the item's bucket. */
+type LeaseState = 'held' | 'canceled' | 'lost' | 'elsewhere'
+
+const IS_LEASED = `name = lease.name and tenant = lease.tenant and id = lease.id and owner = lease.owner`
+
+/** Returns the state of each lease. It waits for no row lock, so one item cannot cost the others their leases. */
+export async function renew(
+  database: Database,
+  table: string,
+  leases: readonly Lease[],
+): Promise<LeaseState[]> {
+  const text = `
+    with lease as materialized (
+      select * from rows from (json_to_recordset($1::text::json) as (name text, tenant text, id uuid, owner text, progress text, bucket int))
+      with ordinality),
+    renewed as (
+      update hf.${table} as item set ${renewSql('item')}, progress = coalesce(lease.progress::jsonb, item.progress)
+      from lease, lateral (select ctid from hf.${table} where ${IS_LEASED} for no key update skip locked) as locked
+      where item.ctid = locked.ctid and ${isHeldSql('item.bucket')})
+    select case when not ${isOwnedSql()} then 'elsewhere' else coalesce(
+      (select case when is_canceled then 'canceled' else 'held' end from hf.${table} where ${IS_LEASED}), 'lost') end as state
+    from lease order by ordinality`
+  const rows = await select<{ state: LeaseState }>(
+    { queryAll: (statements) => database.queryAll(statements, TIMEOUT) },
+    text,
+    JSON.stringify(leases),
+  )
+  return rows.map(({ state }) => state)
+}

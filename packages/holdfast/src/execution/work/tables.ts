@@ -1,0 +1,142 @@
+/**
+ * The columns and tables that each kind of work has.
+ *
+ * They are part of the kinds' first migrations, so once those are released, a change needs new ones.
+ */
+import { BUCKET_COLUMN } from '../../db/index.ts'
+import { IS_LIKELY_CAUSE_SQL, RANK_SQL } from './crashes.ts'
+
+/** The columns by which the queue schedules an item. */
+export const WORK_COLUMNS: string = `
+  name           text collate "C" not null,
+  tenant         text collate "C" not null,
+  id             uuid not null,
+  status         text not null,
+  account        text collate "C" not null default '',
+  key            text collate "C" not null default '',
+  priority       int not null default 0,
+  version        int not null default 1,
+  progress       jsonb,
+  error          text,
+  failures       int not null default 0,
+  crashes        int not null default 0,
+  is_canceled    boolean not null default false,
+  owner          text,
+  wake_at        timestamptz,
+  enqueued_at    timestamptz not null default clock_timestamp(),
+  started_at     timestamptz,
+  retrying_since timestamptz,
+  retried_ms     float8 not null default 0,
+  retention_ms   float8 not null default 0,
+  expires_at     timestamptz,
+  ${BUCKET_COLUMN},
+  primary key (name, tenant, id)`
+
+const VACUUM_OFTEN = '(autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000)'
+
+const TURN_COLUMNS = `
+  id      bigint generated always as identity,
+  turn_at timestamptz not null,
+  from_at timestamptz not null,
+  rank    int not null,
+  name    text collate "C" not null,
+  account text collate "C" not null`
+
+/** Returns the statement that gives the ready items among `items` a turn (T1 in `turns.ts`). */
+const addTurnsSql = (table: string, items: string): string => `
+  with added as (
+    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
+    select name, account, ${RANK_SQL}, tenant, key, min(wake_at), moment from ${items} where status = 'ready'
+    group by 1, 2, 3, 4, 5 order by 6 returning id, name, account, rank)
+  insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
+  select name, account, rank, moment, moment from added group by 1, 2, 3 order by min(id)`
+
+/** Returns the SQL that completes a table with `WORK_COLUMNS`. */
+export const workTablesSql = (table: string): string => `
+alter table hf.${table} set ${VACUUM_OFTEN};
+create index ${table}_ready   on hf.${table} (name, account, ${RANK_SQL}, key, wake_at, id) where status = 'ready';
+create index ${table}_timer   on hf.${table} (status, name, wake_at) where status in ('scheduled', 'blocked', 'running', 'parked', 'failed');
+create index ${table}_suspect on hf.${table} (crashes) where ${IS_LIKELY_CAUSE_SQL};
+create index ${table}_expiry  on hf.${table} (expires_at) where expires_at is not null;
+comment on column hf.${table}.tenant         is 'Tenant of the principal, or empty. It decides who can read the row';
+comment on column hf.${table}.account        is 'The tenant, or else the user, or empty. Accounts take turns';
+comment on column hf.${table}.status         is 'scheduled, ready, running, blocked, parked, completed, failed or canceled';
+comment on column hf.${table}.key            is 'Key of the limits, within the tenant';
+comment on column hf.${table}.crashes        is 'Counts the leases that have expired since the last progress';
+comment on column hf.${table}.owner          is 'ID of the claim that holds the lease. No other claim can commit';
+comment on column hf.${table}.wake_at        is 'When the item is due, when it became ready, or when its lease expires';
+comment on column hf.${table}.started_at     is 'Start of the latest attempt';
+comment on column hf.${table}.retrying_since is 'First setback since the last progress';
+comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
+comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
+
+-- Only the scans in the order of turns say "id > 0", so no other statement can be planned with their indexes.
+create table hf.${table}_account_turn (${TURN_COLUMNS},
+  primary key (name, account, turn_at, id)
+) with ${VACUUM_OFTEN};
+create index ${table}_account_order on hf.${table}_account_turn (name, turn_at, id) where id > 0;
+comment on table  hf.${table}_account_turn         is 'The order in which accounts get free slots';
+comment on column hf.${table}_account_turn.from_at is 'Covers the turns of keys with this account and rank from this turn_at on';
+
+create table hf.${table}_key_turn (${TURN_COLUMNS},
+  tenant  text collate "C" not null,
+  key     text collate "C" not null,
+  held_by text collate "C",
+  primary key (name, account, key, turn_at, id)
+) with ${VACUUM_OFTEN};
+create index ${table}_key_order on hf.${table}_key_turn (name, account, rank, turn_at, id) where id > 0;
+create index ${table}_key_held  on hf.${table}_key_turn (held_by, turn_at) where held_by is not null;
+comment on table  hf.${table}_key_turn         is 'The order in which the keys of an account get its slots';
+comment on column hf.${table}_key_turn.from_at is 'Covers the ready items with this account, rank and key from this wake_at on';
+comment on column hf.${table}_key_turn.held_by is 'The scope whose limit or circuit breaker has postponed the turn';
+
+create function hf.add_${table}_turns() returns trigger language plpgsql as $$
+declare moment timestamptz := clock_timestamp();
+begin
+  if tg_level = 'ROW' then ${addTurnsSql(table, '(select new.*) as item')};
+  elsif exists (select from inserted) then ${addTurnsSql(table, 'inserted')};
+  end if;
+  return null;
+end $$;
+create trigger work_inserted after insert on hf.${table} referencing new table as inserted
+  for each statement execute function hf.add_${table}_turns();
+create trigger work_updated after update on hf.${table}
+  for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
+-- Each shard has its own turns. Logical replication, with which a bucket moves, fires only row triggers.
+create trigger work_copied after insert on hf.${table}
+  for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
+alter table hf.${table} enable always trigger work_updated, enable replica trigger work_copied;
+
+create table hf.${table}_start (
+  owner      text not null,
+  position   int not null,
+  scope      text collate "C" not null,
+  count      int not null,
+  window_ms  float8 not null,
+  expires_at timestamptz not null,
+  ${BUCKET_COLUMN},
+  primary key (owner, position)
+);
+create index ${table}_start_scope  on hf.${table}_start (scope, expires_at);
+create index ${table}_start_expiry on hf.${table}_start (expires_at) where count > 0;
+comment on table  hf.${table}_start       is 'The recent starts under a rate limit';
+comment on column hf.${table}_start.scope is 'The name, followed by the tenant and the key for a limit per key';
+
+create table hf.${table}_rate (
+  scope  text collate "C" primary key,
+  max    int not null,
+  per_ms float8 not null,
+  ${BUCKET_COLUMN}
+);
+comment on table hf.${table}_rate is 'The rates that the application has set for single keys';
+
+create table hf.${table}_breaker (
+  scope      text collate "C" primary key,
+  failures   int not null,
+  retry_at   timestamptz not null,
+  expires_at timestamptz not null
+);
+create index ${table}_breaker_expiry on hf.${table}_breaker (expires_at) where failures > 0;
+comment on table  hf.${table}_breaker          is 'The failures in a row of each key that has a circuit breaker';
+comment on column hf.${table}_breaker.retry_at is 'End of the cooldown after the last failure';
+`

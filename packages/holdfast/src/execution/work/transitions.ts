@@ -1,0 +1,75 @@
+/**
+ * Changes the status of an item.
+ */
+import { atMs, type Database, inMs, queryByIndex } from '../../db/index.ts'
+import { CRASHES_PARKED } from './crashes.ts'
+import type { Lease, Outcome } from './kind.ts'
+
+/** How long a lease lasts after its last renewal. */
+export const LEASE_MS = 15_000
+
+/** Returns the assignment that renews the lease of `row` for a number of milliseconds in SQL. */
+export function renewSql(row: string, ms: string = `${LEASE_MS}`): string {
+  return `wake_at = greatest(${row}.wake_at, ${inMs(ms)})`
+}
+
+/**
+ * Sets the status and the columns that follow from it. Both arguments are SQL expressions. A canceled
+ * item that does not stay `running` becomes `canceled`, so nothing can make it run again.
+ */
+export function setStatusSql(status: string, wakeAt = 'clock_timestamp()'): string {
+  const isFinal = `next_status in ('completed', 'failed', 'canceled')`
+  return `(status, owner, wake_at, expires_at) = (
+    select next_status, null::text, case when not ${isFinal} then ${wakeAt} end, case when ${isFinal} then ${inMs('retention_ms')} end
+    from (select case when is_canceled then 'canceled' else ${status} end as next_status offset 0) as next)`
+}
+
+/** Cancels an unfinished item. A running one keeps its place in the limits until it has stopped. */
+export const CANCEL_SQL: string = `is_canceled = true, status = case when status = 'running' then 'running' else 'canceled' end,
+  expires_at = case when status <> 'running' then ${inMs('retention_ms')} end`
+
+/** Makes a scheduled, parked or failed item ready, with all of its attempts. One more crash parks it again. */
+export const RETRY_SQL: string = `${setStatusSql(`'ready'`)}, failures = 0, retrying_since = null, retried_ms = 0,
+  crashes = least(crashes, ${CRASHES_PARKED - 1})`
+
+/** A time that is relative to the database's clock, or absolute. */
+export type DueTime =
+  | { readonly inMs: number; readonly atMs?: never }
+  | { readonly atMs: number; readonly inMs?: never }
+
+/** How an attempt ends that has not completed its item. */
+export interface Release {
+  readonly status: 'ready' | 'scheduled' | 'parked' | 'failed' | 'canceled'
+  /** @defaultValue now */
+  readonly due?: DueTime
+  readonly error?: string | undefined
+  /** True if it counts toward `retry.maxAttempts`. */
+  readonly isFailure?: boolean
+  /** Set if it counts toward `retry.maxDuration`: what has been used before `due`. */
+  readonly retriedMs?: number
+}
+
+const DUE_AT = `greatest(${atMs('$7')}, ${inMs('$8')})`
+
+/** Gives up a lease. Returns the item's new status, unless the lease was lost. @throws HF_DB_* */
+export async function release(
+  database: Database,
+  table: string,
+  lease: Lease,
+  ending: Release,
+): Promise<Outcome['status']> {
+  const { name, tenant, id, owner, progress } = lease
+  const { status, due, error = null, isFailure = false, retriedMs = null } = ending
+  // An item that is handed over precedes those that were enqueued while it ran. It has shown nothing about its crashes.
+  const text = `
+    update hf.${table} set progress = coalesce($5::text::jsonb, progress), error = coalesce($9, error), failures = failures + $10::int,
+      ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) else ${DUE_AT} end`)},
+      crashes = case when $6 = 'ready' then crashes else 0 end,
+      retrying_since = coalesce(retrying_since, case when $6 <> 'ready' then now() end),
+      retried_ms = coalesce($11::float8 + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)
+    where name = $1 and tenant = $2 and id = $3 and owner = $4 returning status`
+  const outcome = [status, due?.atMs ?? 0, due?.inMs ?? 0, error, Number(isFailure), retriedMs]
+  const params = [name, tenant, id, owner, progress, ...outcome]
+  return (await queryByIndex<Outcome>(database, { text, params, isPlannedOnce: true })).rows[0]
+    ?.status
+}

@@ -1,0 +1,120 @@
+/**
+ * The options of work that runs on the queue (`docs/build/work-queue.md`).
+ */
+import type { Duration } from '../base/time/index.ts'
+import { assertCount, assertKnownOptions, invalidDeclaration, optionMs } from './options.ts'
+import { resolveRetry, type RetryPolicy } from './retry-policy.ts'
+
+/** Limits across all instances, from 1 to 10,000. The shards of a service divide `max` evenly. */
+export interface QueueLimit {
+  /** For all items with this name. @defaultValue no limit */
+  readonly max?: number | undefined
+  /** For each `key`, or without one for each account. @defaultValue no limit */
+  readonly maxPerKey?: number | undefined
+}
+
+/** The retries and limits of the items with one name. */
+export interface QueueOptions {
+  /**
+   * By default the delay starts at 1 second and doubles, with jitter, and the attempts last about a day.
+   * A list such as `['1m', '10m', '1h']` gives the exact delay before each retry.
+   */
+  readonly retry?:
+    | readonly Duration[]
+    | {
+        /** @defaultValue 45 */
+        readonly maxAttempts?: number
+        /** @defaultValue '1h' */
+        readonly maxDelay?: Duration
+        /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
+        readonly maxDuration?: Duration
+      }
+  /** How many attempts run at once. One account gets three quarters of `max` and of `perInstance`. */
+  readonly concurrency?: QueueLimit & {
+    /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
+    readonly perInstance?: number
+  }
+  /** How many attempts start in any period of the length `per`. @defaultValue no limit */
+  readonly rate?: QueueLimit & { readonly per: Duration }
+  /**
+   * A circuit breaker for each key, which all instances share. After `failures` failed attempts in a row
+   * (1 to 10,000), the key gets one attempt per `cooldown` until one succeeds.
+   *
+   * @defaultValue none
+   */
+  readonly breaker?: { readonly failures: number; readonly cooldown: Duration }
+}
+
+/** The limits of `QueueOptions`, with the defaults applied. */
+export interface QueueLimits {
+  readonly concurrency: QueueLimit & { readonly perInstance: number }
+  readonly rate?: (QueueLimit & { readonly perMs: number }) | undefined
+  readonly breaker?: { readonly failures: number; readonly cooldownMs: number } | undefined
+}
+
+/** At most `max` attempts (1 to 10,000) start in any period of the length `per`. */
+export interface KeyRate {
+  readonly max: number
+  readonly per: Duration
+}
+
+const LIMIT_MAX = 10_000
+const PER_INSTANCE_MAX = 1_000
+const RETRY_DEFAULT = { maxAttempts: 45, maxDelayMs: 3_600_000, maxDurationMs: 7 * 86_400_000 }
+
+/** Checks the options, and applies the defaults. @throws HF_DECLARATION_INVALID */
+export function resolveQueueOptions(
+  where: string,
+  options: QueueOptions,
+): QueueLimits & { readonly retry: RetryPolicy } {
+  const { retry = {}, concurrency = {}, rate, breaker } = options
+  const { perInstance = 20 } = concurrency
+  assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
+  if (breaker !== undefined) {
+    assertKnownOptions(`${where}: breaker`, breaker, ['failures', 'cooldown'])
+    assertCount(where, 'breaker.failures', breaker.failures, LIMIT_MAX)
+  }
+  if (typeof retry !== 'object' || retry === null)
+    throw invalidDeclaration(where, 'retry must be a list of delays or an object')
+  return {
+    retry: 'length' in retry ? fromDelays(where, retry) : resolveRetry(where, RETRY_DEFAULT, retry),
+    concurrency: {
+      ...checkLimit(`${where}: concurrency`, concurrency, 'perInstance'),
+      perInstance,
+    },
+    rate: rate && {
+      ...checkLimit(`${where}: rate`, rate, 'per'),
+      perMs: optionMs(where, 'rate.per', rate.per),
+    },
+    breaker: breaker && {
+      failures: breaker.failures,
+      cooldownMs: optionMs(where, 'breaker.cooldown', breaker.cooldown),
+    },
+  }
+}
+
+/** Checks the rate of one key. @throws HF_DECLARATION_INVALID */
+export function resolveKeyRate(
+  where: string,
+  rate: KeyRate,
+): { readonly max: number; readonly perMs: number } {
+  if (typeof rate !== 'object')
+    throw invalidDeclaration(where, 'the rate must be { max, per } or null')
+  assertKnownOptions(where, rate, ['max', 'per'])
+  assertCount(where, 'max', rate.max, LIMIT_MAX)
+  return { max: rate.max, perMs: optionMs(where, 'per', rate.per) }
+}
+
+function fromDelays(where: string, delays: readonly Duration[]): RetryPolicy {
+  const delaysMs = delays.map((delay, index) => optionMs(where, `retry[${index}]`, delay))
+  const maxDurationMs = delaysMs.reduce((sum, ms) => sum + ms, RETRY_DEFAULT.maxDurationMs)
+  return { ...RETRY_DEFAULT, maxAttempts: delaysMs.length + 1, maxDurationMs, delaysMs }
+}
+
+function checkLimit(where: string, limit: QueueLimit, otherOption: string): QueueLimit {
+  assertKnownOptions(where, limit, ['max', 'maxPerKey', otherOption])
+  const { max, maxPerKey } = limit
+  if (max !== undefined) assertCount(where, 'max', max, LIMIT_MAX)
+  if (maxPerKey !== undefined) assertCount(where, 'maxPerKey', maxPerKey, LIMIT_MAX)
+  return { max, maxPerKey }
+}
