@@ -13,7 +13,7 @@ import { sql } from 'kysely'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { confineToTenant } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
-import { type DatabaseEngine, engines } from '../support/databases.ts'
+import { type DatabaseEngine, engines, postgres } from '../support/databases.ts'
 import { recordRoundTrips } from '../support/round-trips.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
@@ -39,6 +39,34 @@ async function open(engine: DatabaseEngine) {
 }
 
 const sqlStateOf = (error: unknown): unknown => Object(Object(error).data).sqlState
+
+if (engines.includes(postgres)) {
+  test('a late statement gets only the remaining time, unless the handler has set a timeout', async () => {
+    let nowMs = 0
+    const clock = { ...nodeClock, monotonicMs: () => nowMs }
+    await using pool = await postgres.fresh()
+    const database = openDatabase(pool, { ...world, clock })
+
+    await database.transaction({ timeoutMs: 50_000 }, async ({ application: tx }) => {
+      // The setting's full name would count as setting it.
+      const show = `select current_setting('statement_' || 'timeout') as v`
+      const timeoutAt = async (ms: number): Promise<unknown> => {
+        nowMs = ms
+        return (await tx.query(show)).rows[0]?.['v']
+      }
+      await tx.query('savepoint a')
+      assert.equal(await timeoutAt(1_000), '50s')
+      assert.equal(await timeoutAt(20_000), '30s')
+
+      await assert.rejects(tx.query('select 1 / 0'))
+      await tx.query('rollback to a')
+      assert.equal(await timeoutAt(20_000), '30s')
+
+      await tx.query(`set local statement_timeout = '9s'`)
+      assert.equal(await timeoutAt(30_000), '9s')
+    })
+  })
+}
 
 for (const engine of engines) {
   test(`${engine.name}: a comment or a semicolon cannot hide a statement that ends the transaction`, async () => {
