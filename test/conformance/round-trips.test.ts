@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { eq } from 'drizzle-orm'
 import { integer, pgTable } from 'drizzle-orm/pg-core'
-import type { HandlerExecutor } from 'holdfast'
+import { type HandlerExecutor, isHoldfastError } from 'holdfast'
 import { drizzle } from 'holdfast/drizzle'
 import { kysely } from 'holdfast/kysely'
 import { postgresJs } from 'holdfast/postgres-js'
@@ -13,6 +13,7 @@ import { sql } from 'kysely'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { confineToTenant } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
+import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-details.ts'
 import { type DatabaseEngine, engines, postgres } from '../support/databases.ts'
 import { recordRoundTrips } from '../support/round-trips.ts'
 
@@ -89,6 +90,31 @@ for (const engine of engines) {
       await tx.query('/* commit */ savepoint a')
       await tx.query('rollback /* a */ to a')
     })
+
+    assert.deepEqual(await rig.column(), [])
+  })
+
+  test(`${engine.name}: an error names its SQL without values, and a response does not`, async () => {
+    await using rig = await open(engine)
+    const failing = `insert into t (a, note) values ($1, 'secret')`
+
+    const error = await rig
+      .run((tx) => Promise.all([tx.query(INSERT, [1]), tx.query(failing, [1])]))
+      .catch((thrown: unknown) => thrown)
+
+    assert.ok(isHoldfastError(error))
+    assert.match(error.message, /\(23505\), in 'insert into t \(a, note\) values \(\$1, \?\)'$/)
+    assert.doesNotMatch(JSON.stringify(problemReply(error)), /insert/)
+  })
+
+  test(`${engine.name}: too many parameters fail the transaction, even without an await`, async () => {
+    await using rig = await open(engine)
+    const params = Array.from({ length: 65_536 }, () => 1)
+
+    for (const method of ['query', 'defer'] as const) {
+      const ran = rig.run((tx) => tx.query(INSERT, [1]).then(() => void tx[method](INSERT, params)))
+      await assert.rejects(ran, { effect: 'none', message: /65536 parameters.*at most 65535/ })
+    }
 
     assert.deepEqual(await rig.column(), [])
   })

@@ -78,13 +78,15 @@ const CONNECTION_LOST_CODES =
 const SAFE_MESSAGE_CLASSES = /^(0A|23|25|2B|3F|42|55)/
 
 /** Converts a driver error to a `HoldfastError`. A `HoldfastError` is returned unchanged. */
-export function databaseError(error: unknown): HoldfastError {
+export function databaseError(error: unknown, sanitizedSql = ''): HoldfastError {
   if (isHoldfastError(error)) return error
   const driver = parseDriverError(error)
   const [code, description] = classifyDriverError(driver)
   const sqlState = driver.code === '' ? '' : ` (${driver.code})`
+  // Responses hide the detail only for these codes.
+  const place = sanitizedSql !== '' && code.startsWith('HF_DB_') ? `, in '${sanitizedSql}'` : ''
   return new HoldfastError(code, {
-    detail: `${description}${sqlState}`,
+    detail: `${description}${sqlState}${place}`,
     data: buildErrorData(driver),
     cause: error,
   })

@@ -93,6 +93,14 @@ export function sanitizeSql(statement: string, charsMax: number = TEXT_CHARS_MAX
   return sanitized.replaceAll(/\s+/g, ' ').trim()
 }
 
+const ERROR_CHARS_MAX = 200
+
+/** Returns the start of the application's statement for an error message, or '' if there is none. */
+export function describeSql(statements: readonly Statement[]): string {
+  const text = statements.find(({ isApplication }) => isApplication)?.text ?? ''
+  return sanitizeSql(text).slice(0, ERROR_CHARS_MAX)
+}
+
 /** Block comments nest in PostgreSQL. */
 function findCommentEnd(text: string, from: number): number {
   let depth = 1
