@@ -119,6 +119,20 @@ for (const engine of engines) {
     assert.deepEqual(await rig.column(), [])
   })
 
+  test(`${engine.name}: a role that a JSON parameter sets does not apply to Holdfast's statements`, async () => {
+    await using rig = await open(engine)
+    const show = `select current_setting('role') as v`
+
+    await rig.run(async (tx, own) => {
+      const [user] = (await tx.query<{ v: string }>('select session_user as v')).rows
+      const json = { role: user?.v }
+      await tx.query('select set_config(key, value, true) from json_each_text($1)', [json])
+
+      assert.deepEqual((await own.frameworkQuery(show)).rows, [{ v: 'none' }])
+      assert.deepEqual((await tx.query(show)).rows, [user])
+    })
+  })
+
   test(`${engine.name}: the application's fake timers do not stop a transaction`, async (t) => {
     await using rig = await open(engine)
     t.mock.timers.enable({ apis: ['setImmediate'] })
