@@ -90,7 +90,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 504,
     title: 'not enough time was left before the deadline',
-    fix: 'Increase the deadline of the outermost call, or speed up the steps that run before this one.',
+    fix: 'Increase the deadline of the outermost call, or speed up the steps that run before this one. HOLDFAST_PUBLIC_TIMEOUT_MS sets the deadline of a public request.',
   },
   HF_INPUT_INVALID: {
     effect: 'none',
