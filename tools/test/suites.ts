@@ -163,7 +163,7 @@ const EVERY_VERSION =
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =
-  /^test\/conformance\/(database(-values|-concurrency)?|inbox(-races)?|lease-store|round-trips)\.test\.ts$/
+  /^test\/conformance\/(compensation|database(-values|-concurrency)?|inbox(-races)?|lease-store|round-trips)\.test\.ts$/
 
 function variantsOf(job: SuiteJob): readonly SuiteJob[] {
   return (['pgbouncer', 'restricted'] as const).map((access) => ({
