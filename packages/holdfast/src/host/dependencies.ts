@@ -9,6 +9,7 @@
  *   D4. The error for an invalid configuration also lists all other invalid configurations.
  */
 import { type ServiceContext, throwUnlisted } from '../execution/context/index.ts'
+import { withTimeout } from '../base/async/index.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import {
   type Dependency,
@@ -105,7 +106,7 @@ export class ServiceDependencies {
     if (running !== undefined) creators.set(context, running)
     const creating = (async () => ({ value: await source.create(context), source }))()
     try {
-      return await withTimeout(this.#timers, creating, CREATE_MS_MAX)
+      return await withTimeout(this.#timers, CREATE_MS_MAX, creating)
     } catch (cause) {
       // An instance that arrives after the timeout is not used, but may hold resources (D2).
       creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
@@ -127,17 +128,7 @@ export class ServiceDependencies {
   async #closeInstance({ value, source: { close } }: Instance): Promise<void> {
     // The same declaration created the value.
     if (close !== undefined)
-      await withTimeout(this.#timers, Promise.resolve(close(value as never)), CLOSE_MS_MAX)
-  }
-}
-
-async function withTimeout<T>(timers: Timers, work: Promise<T>, timeoutMs: number): Promise<T> {
-  const { promise: timeout, reject } = Promise.withResolvers<never>()
-  const cancel = timers.after(timeoutMs, () => reject(new Error(`timed out after ${timeoutMs} ms`)))
-  try {
-    return await Promise.race([work, timeout])
-  } finally {
-    cancel()
+      await withTimeout(this.#timers, CLOSE_MS_MAX, close(value as never))
   }
 }
 
@@ -162,7 +153,7 @@ export async function checkConfigurations(
   const checks = [...declared].map(async (dependency) => {
     const { name, '~check': check } = sourceOf(dependency, sources)
     if (check === undefined) return undefined
-    return withTimeout(timers, check(sources.environment ?? {}), CREATE_MS_MAX).catch(
+    return withTimeout(timers, CREATE_MS_MAX, check(sources.environment ?? {})).catch(
       () => `configuration '${name}': its schema did not finish in ${CREATE_MS_MAX} ms`,
     )
   })

@@ -3,6 +3,7 @@
  * behind the application's queries.
  */
 import { type ConnectionPool, SERVICE_SCHEMA_SQL } from '../../db/index.ts'
+import { withTimeout } from '../../base/async/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows } from '../../model/index.ts'
 import { nodeTimers } from '../../base/world/index.ts'
@@ -80,14 +81,7 @@ async function findSchema(client: PgPoolClientLike): Promise<string> {
 }
 
 async function within<T>(pending: Promise<T>, ms: number): Promise<T> {
-  const timeout = Promise.withResolvers<never>()
   const detail = `the pg pool provided no connection within ${Math.ceil(ms)} ms`
-  const cancel = nodeTimers.after(ms, () =>
-    timeout.reject(new HoldfastError('HF_DB_UNREACHABLE', { detail })),
-  )
-  try {
-    return await Promise.race([pending, timeout.promise])
-  } finally {
-    cancel()
-  }
+  const createError = (): Error => new HoldfastError('HF_DB_UNREACHABLE', { detail })
+  return withTimeout(nodeTimers, ms, pending, createError)
 }

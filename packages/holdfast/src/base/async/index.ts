@@ -1,6 +1,7 @@
 /**
- * Primitives for code that waits: wakeup signals, pauses that can be aborted, and backoff.
+ * Primitives for code that waits: wakeup signals, pauses that can be aborted, timeouts and backoff.
  */
 export { exponentialBackoffMs } from './exponential-backoff.ts'
 export { pause } from './pause.ts'
 export { Wakeup } from './wakeup.ts'
+export { withTimeout } from './with-timeout.ts'

@@ -1,6 +1,7 @@
 /**
  * Derives the principal that the handler of a topic's message acts for. The message cannot state one.
  */
+import { withTimeout } from '../../base/async/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { encodePrincipal, receivePrincipal } from '../../execution/auth/index.ts'
@@ -80,15 +81,12 @@ export async function findTopicPrincipal(
   }
 }
 
-async function within<T>(
+function within<T>(
   { world }: ServiceContext,
   deadline: Deadline,
   work: T | Promise<T>,
 ): Promise<T> {
-  const { promise: expired, reject } = Promise.withResolvers<never>()
   const detail = 'the deadline passed before the principal was derived'
-  const cancel = world.timers.after(deadline.remainingMs(), () =>
-    reject(new HoldfastError('HF_DEADLINE_EXPIRED', { detail })),
-  )
-  return Promise.race([expired, work]).finally(cancel)
+  const createError = (): Error => new HoldfastError('HF_DEADLINE_EXPIRED', { detail })
+  return withTimeout(world.timers, deadline.remainingMs(), work, createError)
 }
