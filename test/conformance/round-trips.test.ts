@@ -361,7 +361,7 @@ for (const engine of engines) {
           id: 'a',
           tenant: 'a',
         })
-        await own.restart({ isHandlerOver: true })
+        await own.restart()
         const ended = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
         for (const each of [tx, confined]) {
           await assert.rejects(each.query(INSERT, [1]), ended)

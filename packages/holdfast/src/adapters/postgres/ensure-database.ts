@@ -1,7 +1,7 @@
 /**
  * Finds and creates databases on a PostgreSQL server.
  */
-import { databaseError } from '../../db/index.ts'
+import { databaseError, sqlStateOf } from '../../db/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
@@ -80,8 +80,4 @@ async function open(
 ): Promise<PgConnection> {
   const connector = new Connector(withDatabase(url, name), credentials, isAmbiguous(url))
   return connector.open(CONNECT_MS_MAX)
-}
-
-function sqlStateOf(error: unknown): unknown {
-  return error instanceof HoldfastError ? Reflect.get(Object(error.data), 'sqlState') : undefined
 }

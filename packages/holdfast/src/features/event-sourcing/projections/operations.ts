@@ -7,6 +7,7 @@ import {
   type Operator,
   type Statement,
   type Transaction,
+  sqlStateOf,
 } from '../../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
@@ -125,7 +126,7 @@ async function deleteRows(tx: Transaction, id: ProjectionId, condition: string):
   try {
     await tx.application.query(`with ${deletes.join(', ')} select`)
   } catch (cause) {
-    if (!isHoldfastError(cause) || !cause.detail.endsWith('(42501)')) throw cause
+    if (!isHoldfastError(cause) || sqlStateOf(cause) !== '42501') throw cause
     throw new HoldfastError('HF_USAGE', {
       detail: `this database role cannot delete all rows of ${label}: ${cause.detail}`,
       fix: 'Run the command with the role that owns the tables. With FORCE ROW LEVEL SECURITY, the role needs BYPASSRLS.',
