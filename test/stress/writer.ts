@@ -135,9 +135,9 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
           frameworkQuery: (text, params) => tx.frameworkQuery(text, params),
           frameworkQueryAll: (all) => tx.frameworkQueryAll(all),
           savepoint: (inside) => tx.savepoint(inside),
-          restart: (next) => {
+          restart: () => {
             early.length = 0
-            return tx.restart(next)
+            return tx.restart()
           },
           beforeCommit: (statement) => {
             if (isEarly) early.push(statement)

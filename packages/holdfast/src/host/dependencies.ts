@@ -127,8 +127,7 @@ export class ServiceDependencies {
 
   async #closeInstance({ value, source: { close } }: Instance): Promise<void> {
     // The same declaration created the value.
-    if (close !== undefined)
-      await withTimeout(this.#timers, CLOSE_MS_MAX, close(value as never))
+    if (close !== undefined) await withTimeout(this.#timers, CLOSE_MS_MAX, close(value as never))
   }
 }
 

@@ -22,7 +22,9 @@ test('a migration that adds the table is rolled back, and the previous release s
     serveOrders(t, shopWith({ migrations: migrationFolder(t, ...files) }), url)
 
   await assert.rejects(start('select 1', foreignTableSql(url), 'select 3'), {
-...REFUSED, message: /foreign table.*remote_payment.*from 0*2_\S+ on were rolled back/})
+    ...REFUSED,
+    message: /foreign table.*remote_payment.*from 0*2_\S+ on were rolled back/,
+  })
 
   assert.deepEqual(await queryOnce(url, 'table pg_foreign_table'), [])
   await start('select 1')

@@ -129,13 +129,17 @@ export async function migrate(
     newer: toSteps('hf', framework.newer),
   }
   const isChecked = subject !== undefined && database.isServer === true
-  const applyUntilAtomic = async (tx: Transaction, first?: string): Promise<(Outcome | FollowUp)[]> => {
+  const applyUntilAtomic = async (
+    tx: Transaction,
+    first?: string,
+  ): Promise<(Outcome | FollowUp)[]> => {
     const next = await applyNext(tx, { available, existing, steps })
     if (typeof next === 'function') return [next]
     if (next.kind === 'adopted' && audit !== undefined) tx.beforeCommit(audit)
     const refusal = isChecked ? await findNonAtomicWrites(tx, subject) : undefined
     if (refusal === undefined) return [next]
-    if (next.kind !== 'newer') return [next, ...(await applyUntilAtomic(tx, first ?? next.files[0]))]
+    if (next.kind !== 'newer')
+      return [next, ...(await applyUntilAtomic(tx, first ?? next.files[0]))]
     if (first === undefined) throw refusal
     const detail = `${refusal.detail}. The migrations from ${first} on were rolled back, except for steps that had already committed`
     throw new HoldfastError(refusal.code, { detail, fix: refusal.fix })
