@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { eq } from 'drizzle-orm'
 import { integer, pgTable } from 'drizzle-orm/pg-core'
-import type { HandlerExecutor } from 'holdfast'
+import { type HandlerExecutor, isHoldfastError } from 'holdfast'
 import { drizzle } from 'holdfast/drizzle'
 import { kysely } from 'holdfast/kysely'
 import { postgresJs } from 'holdfast/postgres-js'
@@ -13,7 +13,8 @@ import { sql } from 'kysely'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { confineToTenant } from '../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
-import { type DatabaseEngine, engines } from '../support/databases.ts'
+import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-details.ts'
+import { type DatabaseEngine, engines, postgres } from '../support/databases.ts'
 import { recordRoundTrips } from '../support/round-trips.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
@@ -40,6 +41,34 @@ async function open(engine: DatabaseEngine) {
 
 const sqlStateOf = (error: unknown): unknown => Object(Object(error).data).sqlState
 
+if (engines.includes(postgres)) {
+  test('a late statement gets only the remaining time, unless the handler has set a timeout', async () => {
+    let nowMs = 0
+    const clock = { ...nodeClock, monotonicMs: () => nowMs }
+    await using pool = await postgres.fresh()
+    const database = openDatabase(pool, { ...world, clock })
+
+    await database.transaction({ timeoutMs: 50_000 }, async ({ application: tx }) => {
+      // The setting's full name would count as setting it.
+      const show = `select current_setting('statement_' || 'timeout') as v`
+      const timeoutAt = async (ms: number): Promise<unknown> => {
+        nowMs = ms
+        return (await tx.query(show)).rows[0]?.['v']
+      }
+      await tx.query('savepoint a')
+      assert.equal(await timeoutAt(1_000), '50s')
+      assert.equal(await timeoutAt(20_000), '30s')
+
+      await assert.rejects(tx.query('select 1 / 0'))
+      await tx.query('rollback to a')
+      assert.equal(await timeoutAt(20_000), '30s')
+
+      await tx.query(`set local statement_timeout = '9s'`)
+      assert.equal(await timeoutAt(30_000), '9s')
+    })
+  })
+}
+
 for (const engine of engines) {
   test(`${engine.name}: a comment or a semicolon cannot hide a statement that ends the transaction`, async () => {
     await using rig = await open(engine)
@@ -63,6 +92,45 @@ for (const engine of engines) {
     })
 
     assert.deepEqual(await rig.column(), [])
+  })
+
+  test(`${engine.name}: an error names its SQL without values, and a response does not`, async () => {
+    await using rig = await open(engine)
+    const failing = `insert into t (a, note) values ($1, 'secret')`
+
+    const error = await rig
+      .run((tx) => Promise.all([tx.query(INSERT, [1]), tx.query(failing, [1])]))
+      .catch((thrown: unknown) => thrown)
+
+    assert.ok(isHoldfastError(error))
+    assert.match(error.message, /\(23505\), in 'insert into t \(a, note\) values \(\$1, \?\)'$/)
+    assert.doesNotMatch(JSON.stringify(problemReply(error)), /insert/)
+  })
+
+  test(`${engine.name}: too many parameters fail the transaction, even without an await`, async () => {
+    await using rig = await open(engine)
+    const params = Array.from({ length: 65_536 }, () => 1)
+
+    for (const method of ['query', 'defer'] as const) {
+      const ran = rig.run((tx) => tx.query(INSERT, [1]).then(() => void tx[method](INSERT, params)))
+      await assert.rejects(ran, { effect: 'none', message: /65536 parameters.*at most 65535/ })
+    }
+
+    assert.deepEqual(await rig.column(), [])
+  })
+
+  test(`${engine.name}: a role that a JSON parameter sets does not apply to Holdfast's statements`, async () => {
+    await using rig = await open(engine)
+    const show = `select current_setting('role') as v`
+
+    await rig.run(async (tx, own) => {
+      const [user] = (await tx.query<{ v: string }>('select session_user as v')).rows
+      const json = { role: user?.v }
+      await tx.query('select set_config(key, value, true) from json_each_text($1)', [json])
+
+      assert.deepEqual((await own.frameworkQuery(show)).rows, [{ v: 'none' }])
+      assert.deepEqual((await tx.query(show)).rows, [user])
+    })
   })
 
   test(`${engine.name}: the application's fake timers do not stop a transaction`, async (t) => {
@@ -293,7 +361,7 @@ for (const engine of engines) {
           id: 'a',
           tenant: 'a',
         })
-        await own.restart({ isHandlerOver: true })
+        await own.restart()
         const ended = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
         for (const each of [tx, confined]) {
           await assert.rejects(each.query(INSERT, [1]), ended)
