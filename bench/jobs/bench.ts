@@ -33,6 +33,7 @@ export const jobs: Benchmark = {
     subject('graphile-worker', 'peer'),
     subject('holdfast', 'other'),
     subject('holdfast, million waiting', 'other'),
+    subject('holdfast, 10,000 tenants waiting', 'other'),
     subject('holdfast, old snapshot', 'other'),
     subject('holdfast, defer', 'other'),
     subject('bullmq, not transactional', 'other'),

@@ -24,13 +24,17 @@ const SLOTS = 100
 const Order = z.object({ orderId: z.string() })
 const shop = contract('shop', { place: command({ input: Order }) })
 
-const insertBacklog = (count: number): string => `
-  insert into hf.job (name, tenant, id, status, input, wake_at, retention_ms)
-  select 'ship', '', lpad(to_hex(n), 32, '0')::uuid, 'ready', json_build_object('orderId', n::text), clock_timestamp(), 1e9
-  from generate_series(1, ${count}) as n`
+const insertBacklog = (count: number, tenants: number): string => `
+  insert into hf.job (name, tenant, account, id, status, input, wake_at, retention_ms)
+  select 'ship', tenant, tenant, lpad(to_hex(n), 32, '0')::uuid, 'ready', json_build_object('orderId', n::text), clock_timestamp(), 1e9
+  from generate_series(1, ${count}) as n, concat(n % nullif(${tenants}, 0)) as tenant`
 
 /** With a backlog, each new job lets the oldest one finish, so that the queue keeps its length. */
-export function holdfastQueue(writes: 'query' | 'defer', backlog: number): StartQueue {
+export function holdfastQueue(
+  writes: 'query' | 'defer',
+  backlog: number,
+  tenants: number,
+): StartQueue {
   return async ({ source }, onJobCompleted, onStarted) => {
     const waiting: (() => void)[] = []
     let permits = backlog === 0 ? Infinity : 0
@@ -64,7 +68,7 @@ export function holdfastQueue(writes: 'query' | 'defer', backlog: number): Start
       onJobCompleted,
     })(shopService, source, ORDERS_TABLE + SHIPMENTS_TABLE)
     if (backlog > 0)
-      for (const script of [insertBacklog(backlog), 'vacuum analyze hf.job', 'checkpoint'])
+      for (const script of [insertBacklog(backlog, tenants), 'vacuum analyze hf.job', 'checkpoint'])
         await execute(source, script)
     return {
       async send(orderId) {

@@ -53,7 +53,8 @@ async function loadSubject(): Promise<StartQueue> {
     const { holdfastQueue } = await import('./holdfast.ts')
     return holdfastQueue(
       name.includes('defer') ? 'defer' : 'query',
-      name.includes('million') ? 1e6 : 0,
+      name.includes('million') ? 1e6 : name.includes('tenants') ? 3e5 : 0,
+      name.includes('tenants') ? 10_000 : 0,
     )
   }
   await execute(url, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
