@@ -378,7 +378,12 @@ export {
   uploadTimeoutMs,
 } from './model/index.ts'
 export { findExposedCommands } from './model/index.ts'
-export { describeExposure, listOverrideTargets, serviceOfTarget } from './host/index.ts'
+export {
+  describeExposure,
+  listOverrideTargets,
+  NO_EXPIRY_MS,
+  serviceOfTarget,
+} from './host/index.ts'
 export {
   describeLimits,
   describeSelector,

@@ -96,7 +96,9 @@ export function OverridesPage() {
 }
 
 function Remaining({ override }: { override: Override }) {
-  return formatDuration(Math.max(0, override.endsAtMs - useStatus().nowAtMs))
+  const { nowAtMs } = useStatus()
+  if (override.endsAtMs === null) return 'no expiry'
+  return formatDuration(Math.max(0, override.endsAtMs - nowAtMs))
 }
 
 function ClearButton({
@@ -129,7 +131,7 @@ function OverrideForm({
         [field, declared === null ? 'no limit' : `below ${declared}`] as const,
     ),
     ...filters.map((field) => [field, 'all'] as const),
-    ['for', 'at most 24h'] as const,
+    ['for', pause && (kind === 'job' || kind === 'saga') ? 'never' : 'at most 24h'] as const,
   ]
   const given = fields
     .map(([field]) => [field, values[field]?.trim() ?? ''] as const)

@@ -990,7 +990,8 @@ export interface Override extends Required<OverrideRef> {
   readonly limits: string
   readonly actor: string
   readonly reason: string
-  readonly endsAtMs: number
+  /** Null for a pause that lasts until it is cleared. */
+  readonly endsAtMs: number | null
   /** False while no instance has seen work that it applies to. */
   readonly hasMatched: boolean
   readonly instances: { readonly applied: number; readonly total: number }

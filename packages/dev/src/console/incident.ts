@@ -88,7 +88,7 @@ async function describeOverrides(
     .toSorted((one, other) => one.startsAtMs - other.startsAtMs)
     .map((each) => [
       formatTime(each.startsAtMs),
-      formatTime(each.endsAtMs),
+      each.endsAtMs === null ? 'no expiry' : formatTime(each.endsAtMs),
       describeSelector(each),
       describeLimits(each),
       `${each.actor}: ${each.reason}`,

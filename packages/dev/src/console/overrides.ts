@@ -6,6 +6,7 @@ import {
   describeExposure,
   describeLimits,
   describeSelector,
+  NO_EXPIRY_MS,
   listOverrideTargets,
   type ServiceSnapshot,
 } from 'holdfast/internal'
@@ -30,7 +31,7 @@ export function listOverrides(snapshots: readonly ServiceSnapshot[]): Override[]
         limits,
         actor,
         reason,
-        endsAtMs,
+        endsAtMs: endsAtMs === NO_EXPIRY_MS ? null : endsAtMs,
         hasMatched: applied.some(({ hasMatched }) => hasMatched),
         instances: { applied: applied.length, total: instances.length },
       }

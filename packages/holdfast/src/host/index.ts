@@ -62,3 +62,5 @@ export {
   type OverrideTarget,
   serviceOfTarget,
 } from './overrides/targets.ts'
+export { listPausedTargets } from './overrides/operations.ts'
+export { NO_EXPIRY_MS } from './overrides/store.ts'

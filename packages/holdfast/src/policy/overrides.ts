@@ -42,7 +42,7 @@ export interface OperatorOverride extends OverrideSelector {
   readonly actor: string
   readonly reason: string
   readonly startsAtMs: number
-  /** When it expires, or when it was replaced or cleared. */
+  /** When it expires, or when it was replaced or cleared. `NO_EXPIRY_MS` if it lasts until then. */
   readonly endsAtMs: number
 }
 

@@ -21,10 +21,10 @@ export function addOverrideCommands(parent: Command): void {
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await overrides()).runTargets(folder, options))
   addChange(parent, 'set')
-    .description('pause or limit a target on all instances, for a time')
-    .requiredOption(
+    .description('pause or limit a target on all instances')
+    .option(
       '--for <duration>',
-      'required: the time until it expires, such as 30m; at most 24h',
+      'the time until it expires, at most 24h; optional only to pause a job, a schedule or a saga',
     )
     .requiredOption(...REASON_OPTION)
     .option('--pause', 'start nothing; for calls, force the circuit breaker open')

@@ -3,7 +3,12 @@
  */
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
-import { listOverrideTargets, type OverrideTarget, serviceOfTarget } from '../../host/index.ts'
+import {
+  listOverrideTargets,
+  NO_EXPIRY_MS,
+  type OverrideTarget,
+  serviceOfTarget,
+} from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
@@ -37,7 +42,10 @@ export async function printOverridesOf(
     const names = listOverrideTargets(service)
       .filter((each) => each.kind === kind)
       .map(({ name }) => name)
-      .filter((name) => only === undefined || name.slice(service.name.length + 1) === only.name)
+      .filter(
+        (name) =>
+          only === undefined || name.slice(service.name.length).replace(/^[#:]/, '') === only.name,
+      )
     if (names.length === 0) continue
     const { overrides } = await runOnService(system, service, 'overrides.list', {})
     for (const each of overrides.filter(({ target }) => names.includes(target))) {
@@ -92,7 +100,8 @@ export async function runChange(
 }
 
 function printOverride(override: OperatorOverride): void {
-  const until = formatTimestamp(override.endsAtMs)
+  const until =
+    override.endsAtMs === NO_EXPIRY_MS ? 'it is cleared' : formatTimestamp(override.endsAtMs)
   print(
     `${paint('cyan', escapeText(describeSelector(override)))}  ${describeLimits(override)}  until ${until}`,
   )

@@ -19,6 +19,7 @@ import type { Parameters } from '../parameters.ts'
 import {
   appendStatement,
   mergeChanges,
+  NO_EXPIRY_MS,
   OVERRIDE_MS_MAX,
   OVERRIDE_TIMEOUT,
   readOverrideLog,
@@ -65,14 +66,26 @@ export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
   'overrides.clear': change(SELECTOR, clear),
 }
 
+/** Returns the targets that are paused for all accounts. */
+export async function listPausedTargets(call: OperationCall): Promise<readonly string[]> {
+  const { changes, nowMs } = await readState(call)
+  return selectInForce(changes, nowMs)
+    .filter(({ limits, tenant, caller }) => limits.pause === true && tenant + caller === '')
+    .map(({ target }) => target)
+}
+
 async function set(call: OperationCall): Promise<OverrideChange> {
   const { parameters, operator } = call
   const selector = readSelector(parameters)
   const target = findTarget(call, selector)
   const limits = readLimits(parameters, target)
-  const forMs = readDuration(parameters, 'for') ?? 0
-  if (forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
-    throw usage("an override must expire: 'for' must be from 1s to 24h")
+  const forMs = readDuration(parameters, 'for') ?? Infinity
+  // Any other target can hold back events, which cannot wait forever.
+  const mayLast = limits.pause === true && (target.kind === 'job' || target.kind === 'saga')
+  if (forMs === Infinity ? !mayLast : forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
+    throw usage(
+      "an override must expire: 'for' must be from 1s to 24h. Only a pause of a job, a schedule or a saga can leave it out",
+    )
   if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
     throw usage('an override needs a reason and an author')
   const exposure = describeExposure(call.system, target.name)
@@ -83,12 +96,14 @@ async function set(call: OperationCall): Promise<OverrideChange> {
     })
 
   const state = await readState(call)
-  if (state.changes.length >= CHANGES_PER_DAY_MAX)
+  const recent = state.changes.filter((each) => each.startsAtMs > state.nowMs - OVERRIDE_MS_MAX)
+  if (recent.length >= CHANGES_PER_DAY_MAX)
     throw usage(
       `the overrides of this service have changed ${CHANGES_PER_DAY_MAX} times within a day. They can still be cleared`,
     )
   const previous = findInForce(state, selector)
-  const action = `${describeLimits({ ...selector, limits })} for ${parameters.text('for')}`
+  const duration = forMs === Infinity ? 'until cleared' : `for ${parameters.text('for')}`
+  const action = `${describeLimits({ ...selector, limits })} ${duration}`
   const { override, notes } = await append(call, state, { selector, limits, forMs, action })
   const replaced =
     previous === undefined
@@ -166,7 +181,7 @@ async function append(
     actor,
     reason,
     startsAtMs,
-    endsAtMs: startsAtMs + forMs,
+    endsAtMs: Math.min(startsAtMs + forMs, NO_EXPIRY_MS),
   }
   const audit = auditStatement(call.operator, {
     kind: 'override',

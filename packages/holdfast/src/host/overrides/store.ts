@@ -12,10 +12,13 @@ import { assert } from '../../base/errors/index.ts'
 import { AUDIT_RETENTION, type Database, type Statement } from '../../db/index.ts'
 import { type OperatorOverride, selectorKey } from '../../policy/index.ts'
 
-/** The longest override. It is far shorter than the seven days for which an event can wait. */
+/** The end of a pause that lasts until it is cleared. JSON has no infinity, so it is in the year 9999. */
+export const NO_EXPIRY_MS = 253_370_764_800_000
+
+/** The longest override that expires. It is far shorter than the seven days for which an event can wait. */
 export const OVERRIDE_MS_MAX = 86_400_000
 
-/** Older changes have no effect. The extra hour covers differences between the clocks of shards. */
+/** Of older changes, only the last for each selector can have an effect. The extra hour covers differences between the clocks of shards. */
 const RELEVANT = `interval '25 hours'`
 
 /** A shard that hangs must not keep an operator from changing the others. */
@@ -26,15 +29,22 @@ const epochMs = (time: string): string => `round(extract(epoch from ${time}) * 1
 /** A SQL expression that differs after a change, after an expiry, and after a failover has lost a change. */
 export const FINGERPRINT_SQL: string = `(select concat(sum(extract(epoch from starts_at)), '/', count(*) filter (where ends_at > now())) from hf.override)`
 
+const IS_RECENT = `starts_at > least(now(), to_timestamp($1::float8 / 1000)) - ${RELEVANT}`
+
 const SELECT = `
   select ${epochMs('now()')} as "nowMs", ${FINGERPRINT_SQL} as fingerprint, coalesce(json_agg(change), '[]') as changes
   from (select id, target, tenant, caller, limits, actor, reason,
                ${epochMs('starts_at')} as "startsAtMs", ${epochMs('ends_at')} as "endsAtMs"
-        from hf.override where starts_at > least(now(), to_timestamp($1::float8 / 1000)) - ${RELEVANT}) as change`
+        from hf.override where ${IS_RECENT} or id in (
+          select distinct on (target, tenant, caller) id from hf.override where not ${IS_RECENT}
+          order by target, tenant, caller, starts_at desc, id desc)) as change`
 
+// A change is deleted with those that it has replaced, or a pause without an expiry would apply again.
 const INSERT = `
-  with expired as (delete from hf.override where id in (
-    select id from hf.override where ends_at < now() - ${AUDIT_RETENTION} for update skip locked))
+  with expired as (delete from hf.override as old using (
+    select * from hf.override where ends_at < now() - ${AUDIT_RETENTION} for update skip locked) as ended
+    where (old.target, old.tenant, old.caller) = (ended.target, ended.tenant, ended.caller)
+      and (old.id = ended.id or old.starts_at <= ended.starts_at and old.ends_at > now()))
   insert into hf.override (id, target, tenant, caller, limits, actor, reason, starts_at, ends_at)
   values ($1, $2, $3, $4, $5::text::jsonb, $6, $7, to_timestamp($8::float8 / 1000), to_timestamp($9::float8 / 1000))
   on conflict (id) do nothing`

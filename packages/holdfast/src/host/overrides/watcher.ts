@@ -12,6 +12,7 @@ import {
   describeSelector,
   type OperatorOverride,
   type OperatorOverrides,
+  selectorKey,
 } from '../../policy/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
 import {
@@ -92,8 +93,14 @@ export class OverrideWatcher implements BackgroundWorker {
     const own = this.#logs.get(this)
     if (own === undefined || this.#logs.size === 1) return []
     const ids = new Set(own.changes.map(({ id }) => id))
-    return mergeChanges([...this.#logs.values()]).filter(
-      ({ id, startsAtMs }) => !ids.has(id) && startsAtMs > own.nowMs - OVERRIDE_MS_MAX,
+    const all = mergeChanges([...this.#logs.values()])
+    // An old change still matters if it begins or ends a pause without an expiry.
+    const latest = new Map(all.map((each) => [selectorKey(each), each]))
+    const inForce = [all, mergeChanges([own])].flatMap((each) => selectInForce(each, own.nowMs))
+    const deciding = new Set(inForce.map((each) => latest.get(selectorKey(each))?.id))
+    return all.filter(
+      ({ id, startsAtMs }) =>
+        !ids.has(id) && (startsAtMs > own.nowMs - OVERRIDE_MS_MAX || deciding.has(id)),
     )
   }
 
