@@ -10,7 +10,7 @@ import { injectBug } from '../injected-bugs/inject.ts'
 const MIGRATION = [
   '-- holdfast:no-transaction',
   `begin; ${addColumn('outbox')} ${addColumn('move_outbox')} commit;`,
-  ...['inbox', 'lease', 'saga', 'saga_step', 'job', 'stream_event', 'schedule'].map(addColumn),
+  ...['inbox', 'lease', 'saga', 'saga_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
 

@@ -3,12 +3,8 @@
  * of each transaction, so that a test can kill or pause it there.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { httpNetwork, nodeWorld } from 'holdfast/node'
+import { serve } from 'holdfast/node'
 import { contract, schedule, service, system } from 'holdfast'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { createServiceCallFactory } from '../../packages/holdfast/src/rpc/index.ts'
-import { createScheduler } from '../../packages/holdfast/src/features/schedules/scheduler.ts'
 import { db, INSERT_RUN } from '../features/schedules/jobs/system.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)
@@ -28,15 +24,9 @@ const jobs = service(contract('jobs', {}), db, {
   ],
 })
 
-const world = nodeWorld(httpNetwork())
-const context = {
-  service: jobs,
-  system: system('jobs', { services: [jobs] }),
-  world,
-  database: openDatabase(connectPostgres({ url }), world),
-  resolve: () => [],
+await serve(system('jobs', { services: [jobs] }), {
+  environment: { NODE_ENV: 'test', PORT: '0', DATABASE_URL_JOBS: url },
   onTelemetry: () => {},
-  wake: () => {},
-}
-createScheduler(context, createServiceCallFactory(context))?.start()
+  onLog: () => {},
+})
 process.stdin.on('end', () => process.exit()).resume()

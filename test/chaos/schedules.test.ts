@@ -35,9 +35,13 @@ test(
       while ((await database.query(text, [name])).rows.length < count) await sleep(100)
     }
 
+    const expireLeases = () =>
+      database.query(`update hf.job set wake_at = now() where status = 'running'`)
+
     const killed = start('killed')
     await once(killed.stdout, 'data')
     killed.kill('SIGKILL')
+    await expireLeases()
     const paused = start('paused')
     await once(paused.stdout, 'data')
     paused.kill('SIGSTOP')
@@ -45,6 +49,7 @@ test(
     await waitForRuns('other', 3)
     paused.kill('SIGCONT')
     other.kill('SIGKILL')
+    await expireLeases()
     await waitForRuns('paused', 2)
 
     const { rows } = await database.query<{ second: number }>(

@@ -5,57 +5,49 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/schedules/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/features/jobs/${file}`, original, replacement }
 }
 
 const SCHEDULER = 'test/features/schedules/scheduler.test.ts'
-const TRANSITIONS = 'packages/holdfast/src/features/schedules/transitions.test.ts'
+const SLOTS = 'packages/holdfast/src/features/jobs/slots.test.ts'
 const SIMULATION = 'test/features/schedules/simulation.test.ts'
 
 /** The mutants of schedules, in the order of `docs/design/mutants.md`. */
 export const scheduleMutants: readonly Mutant[] = [
   {
     number: 'M60',
-    description: 'a run continues although it has lost its claim',
+    description: 'a slot does not wait for the previous job',
     patches: [
-      patch(
-        'attempt.ts',
-        'if (!(await saveIfClaimed(tx, completed, state.claim))) return false',
-        'await saveIfClaimed(tx, completed, state.claim)',
-      ),
+      patch('slots.ts', "(missed === 'all' || !unfinished.isRetrying)", "missed === 'all'"),
     ],
     killedBy: {
-      file: SCHEDULER,
-      test: 'R2: an instance that pauses past its claim commits nothing',
+      file: SLOTS,
+      test: 'a slot waits for the previous job, but replaces a failing one unless every slot must run',
     },
   },
   {
     number: 'M61',
-    description: 'a failure is recorded without checking the claim',
-    patches: [patch('store.ts', 'and claim = $14', 'and (claim = $14 or $7::text is not null)')],
+    description: 'a failing slot silences its schedule',
+    patches: [
+      patch('schedule-store.ts', "status = 'scheduled' and job.error is not null", 'false'),
+    ],
     killedBy: {
-      file: SCHEDULER,
-      test: 'R2: an attempt that fails after it has lost its claim does not bring its slot back',
+      file: SIMULATION,
+      test: 'a failing slot does not delay the next one until its retry',
     },
   },
   {
     number: 'M62',
-    description: 'each attempt at a slot uses new idempotency keys',
-    patches: [patch('attempt.ts', 'id: formatTimestamp(state.slotMs)', 'id: state.claim')],
-    killedBy: {
-      file: SIMULATION,
-      test: 'each slot commits once, in order, with its call and its event, under all faults',
-    },
+    description: 'a backfill gives a slot new idempotency keys',
+    patches: [patch('schedule-store.ts', 'id, bucket, slotMs)', 'id, bucket, random.float())')],
+    killedBy: { file: SCHEDULER, test: 'a backfill repeats the idempotency key of a slot' },
   },
   {
     number: 'M63',
     description: 'two schedules share the idempotency keys of a slot',
     patches: [
-      patch(
-        'attempt.ts',
-        'scheduleOperation(serviceContext.service.name, declared.name)',
-        'serviceContext.service.name',
-      ),
+      patch('schedule-store.ts', 'deriveKey(service, name,', 'deriveKey(service,'),
+      patch('attempt.ts', 'job:${jobOperation(job)}', 'job'),
     ],
     killedBy: {
       file: SIMULATION,
@@ -64,64 +56,57 @@ export const scheduleMutants: readonly Mutant[] = [
   },
   {
     number: 'M64',
-    description: 'a run that a shutdown interrupts uses up its slot',
-    patches: [
-      patch(
-        'attempt.ts',
-        'releaseClaim({ serviceContext, state }',
-        'releaseClaim({ serviceContext, declared, state }',
-      ),
-      patch(
-        'attempt.ts',
-        '{ ...state, claim: null, nextMs: state.slotMs }',
-        'completeAttempt(declared, state)',
-      ),
-    ],
-    killedBy: { file: SCHEDULER, test: 'shutdown rolls back a long run and releases its claim' },
+    description: 'a paused schedule enqueues its slots',
+    patches: [patch('scheduler.ts', 'stored.limits.pause', 'false')],
+    killedBy: { file: SIMULATION, test: 'the slots of a pause count as missed' },
   },
   {
     number: 'M65',
     description: 'a changed time zone never takes effect',
-    patches: [patch('transitions.ts', ' && declared.timeZone === state.timeZone', '')],
+    patches: [
+      patch('declared-schedules.ts', '(given.cron, "timeZone")', '(given.cron, time_zone)'),
+    ],
     killedBy: {
-      file: TRANSITIONS,
-      test: 'R4: a changed time zone is a changed expression',
+      file: SCHEDULER,
+      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
     },
   },
   {
     number: 'M66',
-    description: 'an expression is replaced during a run',
-    patches: [patch('transitions.ts', ' && !isRunning(state, nowMs)', '')],
+    description: 'an expression is replaced although an instance still declares it',
+    patches: [
+      patch('declared-schedules.ts', 'if (Math.abs(ageMs) >= CONFIRM_AFTER_MS)', 'if (false)'),
+    ],
     killedBy: {
-      file: TRANSITIONS,
-      test: 'R4: an expression is replaced only after an unconfirmed challenge, and not during a run',
+      file: SCHEDULER,
+      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
     },
   },
   {
     number: 'M67',
     description: 'an idle instance does not answer a challenge',
-    patches: [patch('store.ts', ' or challenged_at is not null', '')],
-    killedBy: { file: SCHEDULER, test: 'R4: a challenge is due work for an idle instance' },
+    patches: [patch('declared-schedules.ts', 'challenged_at is not null or ', '')],
+    killedBy: {
+      file: SCHEDULER,
+      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
+    },
   },
   {
     number: 'M68',
-    description: 'a requested run takes over the run that is in progress',
-    patches: [patch('operations.ts', 'isRunning(state, nowMs) ? undefined : ', '')],
-    killedBy: { file: SCHEDULER, test: 'a request during a run changes nothing' },
+    description: 'a replaced job is still retried',
+    patches: [patch('schedule-store.ts', 'set ${CANCEL_SQL}', 'set priority = 0')],
+    killedBy: {
+      file: SCHEDULER,
+      test: 'a slot that replaces a failing job keeps the time of the first failure',
+    },
   },
   {
     number: 'M69',
-    description: 'a successful run does not reset the count of crashes',
-    patches: [
-      patch(
-        'transitions.ts',
-        'lastSlotMs: state.slotMs, lastError: null, challengedMs: null, crashes: 0',
-        'lastSlotMs: state.slotMs, lastError: null, challengedMs: null',
-      ),
-    ],
+    description: 'a replacement hides for how long a schedule has been failing',
+    patches: [patch('schedule-store.ts', 'and replaces is not null', 'and false')],
     killedBy: {
       file: SCHEDULER,
-      test: 'R5: a schedule is parked and reported after its fourth crash, until an operator runs it',
+      test: 'a slot that replaces a failing job keeps the time of the first failure',
     },
   },
 ]

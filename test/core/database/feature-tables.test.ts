@@ -137,7 +137,7 @@ for (const engine of engines) {
     assert.ok(core.length + 1 <= 16, core.join())
     assert.deepEqual(await addedBy(withLeader), ['leader', 'token_epoch'])
     assert.deepEqual(await addedBy(withReplicaQuery), ['heartbeat'])
-    assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('schedule')))
+    assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('job')))
     assert.ok((await addedBy(withSaga)).every((name) => name.startsWith('saga')))
     assert.deepEqual(await addedBy(plain), [])
   })
@@ -201,7 +201,7 @@ if (engines.includes(postgres)) {
     await using old = await start(plain, roles.service)
 
     for (const [release, file] of [
-      [withSchedule, /0001_schedules\.sql/],
+      [withSchedule, /0001_jobs\.sql/],
       [withLeader, /0001_leaders\.sql/],
       [withSaga, /0001_sagas\.sql/],
     ] as const) {

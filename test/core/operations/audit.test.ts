@@ -147,7 +147,7 @@ test('the registry', async (t) => {
   })
 
   await t.test('points to `holdfast migrate` if a declared feature has no tables yet', async () => {
-    await databases.onEachShard(`delete from hf.migration where scope = 'hf:schedules'`)
+    await databases.onEachShard(`delete from hf.migration where scope = 'hf:jobs'`)
 
     assert.match((await office.cli('schedules', 'list')).errors, /Run `holdfast migrate`/)
   })

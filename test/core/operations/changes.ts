@@ -53,17 +53,14 @@ const INSERT_SCHEDULE = `insert into hf.job_schedule (name, tenant, id, cron, ti
    select 'remind', '', 'ada', '@yearly', 'UTC', '"a"', '2200-01-01', '2200-01-01', coalesce(min(bucket), -1)
    from hf.shard_bucket where state = 'owned' on conflict do nothing`
 
-function onSchedule(
-  group: 'schedules' | 'jobSchedules',
-  verb: 'pause' | 'resume' | 'backfill' | 'trigger',
-): Change {
-  const isOfJob = group === 'jobSchedules'
+function onSchedule(kind: 'declared' | 'of a job', verb: 'backfill' | 'trigger'): Change {
+  const isOfJob = kind === 'of a job'
   const name = isOfJob ? 'remind' : 'yearly'
   const action = verb === 'trigger' ? 'run' : verb
   const options = { ...(isOfJob && { id: 'ada' }), ...(verb === 'backfill' && PERIOD) }
   const flags = Object.entries(options).map(([option, value]) => `--${option}=${value}`)
   return {
-    operation: `${group}.${verb}`,
+    operation: `schedules.${verb}`,
     entry: { kind: 'schedule', subject: isOfJob ? 'remind ada' : name, action },
     ...(isOfJob && { arrange: (databases) => databases.onEachShard(INSERT_SCHEDULE) }),
     async request(office) {
@@ -187,9 +184,9 @@ export const CHANGES: readonly Change[] = [
       parameters: { edge: 'desk>gone' },
     }),
   },
-  ...(['pause', 'resume', 'backfill', 'trigger'] as const).flatMap((verb) => [
-    onSchedule('jobSchedules', verb),
-    onSchedule('schedules', verb),
+  ...(['backfill', 'trigger'] as const).flatMap((verb) => [
+    onSchedule('of a job', verb),
+    onSchedule('declared', verb),
   ]),
   {
     operation: 'reconciliations.compare',

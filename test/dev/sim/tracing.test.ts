@@ -54,7 +54,7 @@ test('a saga that lasts for days stays in the trace of its request', async () =>
     ),
   )
   assert.equal(pathsTo(spans, 'send shop.placed').length, 6)
-  assert.ok(pathsTo(spans, 'COMMIT').includes('schedule daily > COMMIT'))
+  assert.ok(pathsTo(spans, 'COMMIT').includes('job @daily > COMMIT'))
   assert.ok(pathsTo(spans, 'COMMIT').includes('leader sweep > COMMIT'))
   assert.ok(spans.some(({ attributes }) => attributes['db.query.text'] === 'select $1::text, ?'))
   assert.doesNotMatch(JSON.stringify(spans), /private/)
@@ -78,7 +78,7 @@ test('every kind of handler logs with the span, service, operation and caller', 
     'prepare: shop/place in shop for client',
     'query: stock/count in stock for shop',
     'saga step: step ship/finish in shop for shop',
-    'schedule: schedule daily in stock for stock',
+    'schedule: job @daily in stock for stock',
     'subscription: process shop.shipped in stock for shop',
   ])
 })

@@ -4,11 +4,13 @@
 import assert from 'node:assert/strict'
 import {
   contract,
+  type HandlerExecutor,
   type Job,
   type JobSnapshot,
   type JobStatus,
   type JobWriter,
   type Saga,
+  type Schedule,
   service,
   system,
   type TransactionContext,
@@ -52,6 +54,7 @@ const MIGRATIONS = [{ number: 1, name: 'log', sql: 'create table log (n serial, 
 export interface Release extends Pick<InstanceOptions, 'db' | 'wrap'> {
   readonly jobs?: readonly Job[]
   readonly sagas?: readonly Saga[]
+  readonly schedules?: readonly Schedule<typeof media, HandlerExecutor>[]
 }
 
 const userOf = (tenant?: string) => (tenant === undefined ? undefined : { id: 'ada', tenant })

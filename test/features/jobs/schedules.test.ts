@@ -5,16 +5,12 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job, service, sharded } from 'holdfast'
 import { migrate } from '../../../packages/holdfast/src/db/index.ts'
-import {
-  JOB_SCHEDULE_OPERATIONS,
-  type JobScheduleResults,
-} from '../../../packages/holdfast/src/features/jobs/schedule-operations.ts'
 import { bucketOf } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { assignBuckets } from '../../../packages/holdfast/src/features/sharding/routing/unassigned.ts'
-import { Parameters, serviceContextOf } from '../../../packages/holdfast/src/host/index.ts'
 import { jobsIn } from '../../../packages/holdfast/src/node.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines } from '../../support/databases.ts'
+import { operate } from '../schedules/operate.ts'
 import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
 
 const YEAR = new Date().getUTCFullYear()
@@ -28,11 +24,9 @@ const remind = job(media, database, {
       : complete(({ tx }) => log(tx, `${principal?.tenant} ${input} ${slot?.getUTCFullYear()}`)),
 })
 
-/** Makes several slots of every active schedule due, and waits until they have been handled. */
+/** Makes several slots of every schedule due, and waits until they have been handled. */
 async function miss(rig: JobRig): Promise<void> {
-  await rig.db.query(
-    `update hf.job_schedule set slot_at = '2020-01-01Z', next_at = '2020-01-01Z' where next_at is not null`,
-  )
+  await rig.db.query(`update hf.job_schedule set slot_at = '2020-01-01Z', next_at = '2020-01-01Z'`)
   await settle(rig)
 }
 
@@ -41,20 +35,7 @@ async function settle({ db }: JobRig): Promise<void> {
   await eventually(async () => (await db.query(pending)).rows.length === 0)
 }
 
-async function operate<Name extends keyof JobScheduleResults>(
-  rig: JobRig,
-  name: Name,
-  given: object,
-): Promise<JobScheduleResults[Name]> {
-  const operation = JOB_SCHEDULE_OPERATIONS[name]
-  return operation.run({
-    ...serviceContextOf(rig.hosts[0] ?? assert.fail()),
-    databases: [rig.db],
-    parameters: new Parameters({ name: remind.name, ...given }, operation.parameters),
-    operator: { actor: 'ann' },
-    canReadPayloads: true,
-  })
-}
+const { name } = remind
 
 for (const engine of engines) {
   suite(`schedules of jobs on ${engine.name}`, () => {
@@ -70,7 +51,7 @@ for (const engine of engines) {
       await miss(rig)
       await miss(rig)
       assert.deepEqual((await rig.lines()).toSorted(), [`one a ${YEAR}`, `two b ${YEAR}`])
-      const { schedules } = await operate(rig, 'jobSchedules.list', {})
+      const { schedules } = await operate(rig, 'jobSchedules.list', { name })
       assert.deepEqual(
         schedules.map(({ status }) => status),
         ['failing', 'waiting', 'waiting'],
@@ -96,7 +77,7 @@ for (const engine of engines) {
       assert.equal(await rig.outside().unschedule(remind, 'id'), false)
     })
 
-    test('S2: a slot is skipped while the previous job is unfinished', async () => {
+    test('S2: no slot is enqueued while the previous job is unfinished', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
       await rig.outside().schedule(remind, 'id', { ...yearly, input: 'slow' })
       await miss(rig)
@@ -109,17 +90,14 @@ for (const engine of engines) {
       assert.equal((await rig.outside().list(remind)).length, 2)
     })
 
-    test('a pause and a due slot survive a replacement, and a backfill runs each past slot', async () => {
+    test('a due slot survives a replacement, and a backfill runs each past slot', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
-      const one = { tenant: 'one', id: 'id' }
+      const one = { name, tenant: 'one', id: 'id' }
       await rig.outside('one').schedule(remind, 'id', { ...yearly, cron: '0 0 1 1 *' })
-      await operate(rig, 'jobSchedules.pause', one)
       await rig.db.query(`update hf.job_schedule set slot_at = '2020-01-01Z'`)
       await rig.outside('one').schedule(remind, 'id', yearly)
-      await assert.rejects(operate(rig, 'jobSchedules.trigger', one), /paused/)
-      await assert.rejects(operate(rig, 'jobSchedules.resume', { id: 'id' }), /no schedule/)
-      await operate(rig, 'jobSchedules.resume', one)
-      await operate(rig, 'jobSchedules.backfill', {
+      await assert.rejects(operate(rig, 'schedules.trigger', { name, id: 'id' }), /no schedule/)
+      await operate(rig, 'schedules.backfill', {
         ...one,
         from: '2010-01-01T00:00Z',
         to: '2011-01-01T00:00Z',
@@ -156,8 +134,8 @@ for (const engine of engines) {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
       await rig.db.query(`insert into hf.job_schedule (name, tenant, id, cron, time_zone, slot_at)
         select 'encode', '', n, '@yearly', 'UTC', now() from generate_series(100, 200) as n`)
-      const { next: after } = await operate(rig, 'jobSchedules.list', {})
-      const { schedules, next } = await operate(rig, 'jobSchedules.list', { after })
+      const { next: after } = await operate(rig, 'jobSchedules.list', { name })
+      const { schedules, next } = await operate(rig, 'jobSchedules.list', { name, after })
       assert.deepEqual([schedules.map(({ id }) => id), next], [['200'], null])
     })
   })

@@ -1,378 +1,296 @@
 /**
- * Tests the scheduler on real databases. The tests move the stored times instead of waiting.
+ * Tests declared schedules on real databases. The tests move the stored times instead of waiting.
  */
 import assert from 'node:assert/strict'
-import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { setImmediate as turn } from 'node:timers/promises'
-import type { BackgroundWorker } from '../../../packages/holdfast/src/execution/background/index.ts'
-import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import {
-  contract,
-  schedule,
-  type ScheduleOptions,
-  service,
-  system,
-  withPrepare,
-} from '../../../packages/holdfast/src/model/index.ts'
-import { createServiceCallFactory } from '../../../packages/holdfast/src/rpc/index.ts'
-import {
-  listSchedules,
-  triggerSchedule,
-} from '../../../packages/holdfast/src/features/schedules/index.ts'
-import { createScheduler } from '../../../packages/holdfast/src/features/schedules/scheduler.ts'
-import { selectNextStep } from '../../../packages/holdfast/src/features/schedules/store.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
-import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
+import { suite, test } from 'node:test'
+import { schedule, type ScheduleOptions, service, withPrepare } from 'holdfast'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
 } from '../../../packages/holdfast/src/base/world/index.ts'
+import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import {
+  selectUnsettled,
+  storeDeclared,
+} from '../../../packages/holdfast/src/features/jobs/declared-schedules.ts'
+import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { runCli } from '../../support/command-line.ts'
 import { engines, postgres } from '../../support/databases.ts'
-import { createTestContext, type ManualWorld, manualWorld } from '../../support/event-world.ts'
-import { ALL_FEATURES } from '../../support/all-features.ts'
-import { db, INSERT_RUN, yearly } from './jobs/system.ts'
+import { database, eventually, JobRig, log, media, type Release } from '../jobs/rig.ts'
+import { yearly } from './jobs/system.ts'
+import { operate } from './operate.ts'
+
+const YEAR = new Date().getUTCFullYear()
+const tick = { name: 'tick' }
 
 /** The schedule's options, and code that runs in each of its phases. */
-interface Release extends Partial<ScheduleOptions> {
+interface Options extends Partial<ScheduleOptions> {
   readonly name?: string
   /** The names of the schedules, which are otherwise alike. */
-  readonly schedules?: readonly string[]
-  readonly prepare?: () => Promise<void> | void
-  readonly run?: () => Promise<void> | void
+  readonly names?: readonly string[]
+  readonly prepare?: (context: { readonly signal: AbortSignal }) => unknown
+  readonly run?: () => unknown
 }
 
-const [jobsService] = yearly.services
-assert.ok(jobsService !== undefined)
-
-for (const engine of engines) {
-  const connections = await engine.fresh()
-  const time = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-  const database = openDatabase(connections, time)
-  await migrate(database, await readMigrations(jobsService), ALL_FEATURES)
-  after(() => database.close())
-  const instances: { readonly worker: BackgroundWorker; readonly world: ManualWorld }[] = []
-  let telemetry: TelemetryEvent[] = []
-
-  /** Starts an instance with a yearly schedule. Its timers fire only when it is polled. */
-  const start = ({
-    name = 'only',
-    schedules = ['tick'],
-    prepare,
-    run,
-    ...options
-  }: Release = {}) => {
-    const declared = service(contract('jobs', {}), db, {
-      handlers: {},
-      schedules: schedules.map((each) =>
-        schedule(
-          each,
-          { cron: '@yearly', timeout: '1h', ...options },
-          withPrepare(
-            async () => prepare?.(),
-            async ({ tx, slot }) => {
-              await tx.query(INSERT_RUN, [slot, name])
-              await run?.()
-            },
-          ),
+/** Declares a yearly schedule, which logs its release and the age of its slot in years. */
+function release({ name = 'only', names = ['tick'], prepare, run, ...options }: Options = {}): Pick<
+  Release,
+  'schedules'
+> {
+  return {
+    schedules: names.map((each) =>
+      schedule(
+        each,
+        { cron: '@yearly', timeout: '1h', ...options },
+        withPrepare(
+          async (context) => prepare?.(context),
+          async ({ tx, slot }) => {
+            await log(tx, `${name} ${YEAR - slot.getUTCFullYear()}`)
+            await run?.()
+          },
         ),
       ),
-    })
-    const world = manualWorld()
-    const running = { service: declared, system: system('jobs', { services: [declared] }) }
-    const context = {
-      // Workers that share a database object also share the timers of its idle probe.
-      ...createTestContext(running, { world, database: openDatabase(connections, time) }),
-      onTelemetry: (event: TelemetryEvent) => void telemetry.push(event),
-    }
-    const worker = createScheduler(context, createServiceCallFactory(context))
-    assert.ok(worker !== undefined)
-    instances.push({ worker, world })
-    worker.start()
-    return { worker, world }
+    ),
   }
+}
 
-  /** Lets every instance poll until the condition holds. No attempt reaches its timeout. */
-  const until = async (
-    isDone: () => Promise<boolean> | boolean,
-    polling = instances,
-  ): Promise<void> => {
-    for (let polls = 0; polls < 3_000; polls += 1) {
-      if (await isDone()) return
-      for (const { world } of polling) world.advance(1_000)
-      if (engine === postgres) await database.query('select pg_sleep(0.01)')
-      await turn()
-    }
-    assert.fail('the condition did not hold after 3,000 polls')
-  }
-  const status = async () => {
-    const [found] = await listSchedules(jobsService, database)
-    assert.ok(found !== undefined)
-    return found
-  }
-  const isStored = async (): Promise<boolean> => (await status()).status !== 'new'
-  const isCaughtUp = async (): Promise<boolean> => {
-    const { rows } = await database.query('select from hf.schedule where slot_at > now()')
-    return rows.length === 1
-  }
+const jobsOf = (options?: Options) =>
+  service(media, database, { handlers: {}, ...release(options) }).jobs
+const hang: Options['prepare'] = ({ signal }) =>
+  new Promise((resolve) => signal.addEventListener('abort', resolve))
+const status = async (rig: JobRig) => (await operate(rig, 'schedules.list'))[0] ?? assert.fail()
+const until = (rig: JobRig, wanted: string) =>
+  eventually(async () => (await status(rig)).status === wanted)
+const untilCount = (rig: JobRig, change: Parameters<JobRig['count']>[0], count = 1) =>
+  eventually(async () => rig.count(change) >= count)
 
-  /** Makes the last `count` slots due, as after an outage. */
-  const miss = async (count: number): Promise<void> => {
-    await until(isStored)
-    const slot = `(date_trunc('year', now() at time zone 'UTC') - interval '${count - 1} years') at time zone 'UTC'`
-    await database.query(`update hf.schedule set slot_at = ${slot}, next_at = ${slot}`)
-  }
+/** Makes the last `count` slots due, as after an outage. */
+async function miss(rig: JobRig, count = 1): Promise<void> {
+  await eventually(async () =>
+    (await operate(rig, 'schedules.list')).every((each) => each.status !== 'new'),
+  )
+  await rig.db.query(
+    `update hf.job_schedule set slot_at = '${YEAR - count + 1}-01-01Z', next_at = now()`,
+  )
+}
 
-  const countWhere = async (condition: string): Promise<number> =>
-    (await database.query(`select from hf.schedule where ${condition}`)).rowCount
-
-  /** Makes a challenge older. Returns false if there is none. */
-  const age = async (seconds: number): Promise<boolean> => {
-    const { rowCount } = await database.query(
-      `update hf.schedule set challenged_at = challenged_at - interval '${seconds} seconds' where challenged_at is not null`,
-    )
-    return rowCount === 1
-  }
-
-  /** Returns each committed run as its release and the age of its slot in years. */
-  const runs = async (): Promise<string[]> => {
-    const { rows } = await database.query<{ line: string }>(
-      `select release || ' ' || extract(year from now() at time zone 'UTC') - extract(year from slot at time zone 'UTC') as line
-       from run order by place`,
-    )
-    return rows.map(({ line }) => line)
-  }
-
-  describe(`the scheduler on ${engine.name}`, () => {
-    beforeEach(async () => {
-      telemetry = []
-      await database.query('truncate hf.schedule, run')
-    })
-    afterEach(() => Promise.all(instances.splice(0).map(({ worker }) => worker.stop())))
-
+for (const engine of engines) {
+  suite(`declared schedules on ${engine.name}`, () => {
     test('competing instances commit each missed slot once, in order, up to the limit', async () => {
-      for (let count = 0; count < 4; count += 1) start({ missed: 'all', maxCatchUp: 30 })
+      await using rig = await JobRig.open(engine, release({ missed: 'all', maxCatchUp: 30 }), 4)
 
-      await miss(40)
-      await until(isCaughtUp)
+      await miss(rig, 40)
+      await untilCount(rig, 'completed', 30)
 
       assert.deepEqual(
-        await runs(),
+        await rig.lines(),
         Array.from({ length: 30 }, (_, index) => `only ${29 - index}`),
       )
-      assert.equal(telemetry.filter(({ type }) => type === 'schedule.skipped').length, 1)
+      assert.equal(rig.telemetry.filter(({ type }) => type === 'schedule.skipped').length, 1)
       assert.deepEqual(
-        telemetry.filter(({ type }) => type === 'error'),
+        rig.telemetry.filter(({ type }) => type === 'error'),
         [],
       )
     })
 
-    test('a failing run is rolled back, reported without its message, and retried', async () => {
+    test('a failing run is rolled back, reported and retried', async () => {
       let isBroken = true
-      start({ run: () => (isBroken ? Promise.reject(new RangeError('secret')) : undefined) })
-      await miss(1)
+      const run = () => isBroken && Promise.reject(new RangeError('no such month'))
+      await using rig = await JobRig.open(engine, release({ run }))
+      await miss(rig)
 
-      await until(async () => (await status()).status === 'failing')
-      const { lastError } = await status()
+      await until(rig, 'failing')
+      const { lastError } = await status(rig)
       isBroken = false
-      await database.query('update hf.schedule set next_at = now() where claim is null')
-      await until(isCaughtUp)
+      await untilCount(rig, 'completed')
 
-      assert.match(
-        lastError ?? '',
-        /^HF_HANDLER_FAILED: RangeError; see the service log, under trace \w+$/,
+      assert.equal(lastError, 'RangeError: no such month')
+      assert.ok(
+        rig.telemetry.some((each) => each.type === 'error' && each.operation === 'media@tick'),
       )
-      assert.ok(telemetry.some((each) => each.type === 'error' && each.operation === 'jobs@tick'))
-      assert.deepEqual(await runs(), ['only 0'])
-      assert.equal((await status()).lastError, null)
+      assert.deepEqual(await rig.lines(), ['only 0'])
+      assert.equal((await status(rig)).lastError, null)
     })
 
-    test('R2: an instance that pauses past its claim commits nothing', async () => {
-      const resume = Promise.withResolvers<void>()
-      const paused = start({ name: 'paused', prepare: () => resume.promise })
-      await miss(1)
-      await until(async () => (await status()).status === 'running')
-      start({ name: 'other' })
+    test('a slot that replaces a failing job keeps the time of the first failure', async () => {
+      await using rig = await JobRig.open(engine, release({ retry: ['1h'], run: assert.fail }))
+      await miss(rig)
+      await untilCount(rig, 'retrying')
 
-      await database.query('update hf.schedule set next_at = now()')
-      await until(isCaughtUp)
-      resume.resolve()
-      await paused.worker.stop()
+      await rig.db.query('update hf.job_schedule set last_slot_at = null')
+      await miss(rig)
+      await untilCount(rig, 'retrying', 2)
 
-      assert.deepEqual(await runs(), ['other 0'])
+      const { rows } = await rig.db.query(
+        'select array_agg(status order by status) as statuses from hf.job group by retrying_since',
+      )
+      assert.deepEqual(rows, [{ statuses: ['canceled', 'scheduled'] }])
     })
 
-    test('R2: an attempt that fails after it has lost its claim does not bring its slot back', async () => {
-      const resume = Promise.withResolvers<void>()
-      const paused = start({ name: 'paused', prepare: () => resume.promise })
-      await miss(1)
-      await until(async () => (await status()).status === 'running')
-      start({ name: 'other' })
-      await database.query('update hf.schedule set next_at = now()')
-      await until(isCaughtUp)
-      const before = await status()
+    for (const ending of ['resolve', 'reject'] as const)
+      test(`an attempt that has lost its lease changes nothing when it ${ending}s`, async () => {
+        const resume = Promise.withResolvers<void>()
+        await using rig = await JobRig.open(
+          engine,
+          release({ name: 'paused', prepare: () => resume.promise }),
+        )
+        await miss(rig)
+        await untilCount(rig, 'started')
+        await rig.loseLeases()
+        await rig.addInstance(release({ name: 'other' }))
+        await untilCount(rig, 'completed')
+        const before = await status(rig)
 
-      resume.reject(new Error('too late'))
-      await paused.worker.stop()
+        resume[ending]()
+        await untilCount(rig, 'lease-lost')
 
-      assert.deepEqual([await status(), await runs()], [before, ['other 0']])
-    })
+        assert.deepEqual([await status(rig), await rig.lines()], [before, ['other 0']])
+      })
 
     test('slow schedules do not delay each other', async () => {
       const gate = Promise.withResolvers<void>()
-      const schedules = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
-      start({ schedules, prepare: () => gate.promise })
-      await until(async () => (await countWhere('true')) === 8)
+      const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+      await using rig = await JobRig.open(engine, release({ names, prepare: () => gate.promise }))
 
-      await database.query('update hf.schedule set slot_at = now(), next_at = now()')
-      await until(async () => (await countWhere('claim is not null')) === 8).finally(gate.resolve)
-    })
-
-    test('schedules that were running at two crashes run one at a time', async () => {
-      const gate = Promise.withResolvers<void>()
-      start({ schedules: ['a', 'b'], prepare: () => gate.promise })
-      await until(async () => (await countWhere('true')) === 2)
-
-      await database.query(
-        `update hf.schedule set slot_at = now(), next_at = now(), attempts = 2, crashes = 1, claim = 'dead'`,
-      )
-      let polls = 0
-      await until(async () => (await countWhere('crashes = 2')) > 0 && (polls += 1) > 20)
-      const started = await countWhere('crashes = 2')
-      gate.resolve()
-      await until(async () => (await countWhere('crashes = 0 and last_slot_at is not null')) === 2)
-
-      assert.equal(started, 1)
-    })
-
-    test('R5: a schedule is parked and reported after its fourth crash, until an operator runs it', async () => {
-      start()
-      await until(isStored)
-
-      await database.query(
-        `update hf.schedule set slot_at = now(), next_at = now(), attempts = 4, crashes = 3, claim = 'dead'`,
-      )
-      await until(() => telemetry.some(({ type }) => type === 'error'))
-      const parked = await status()
-      const before = await runs()
-      await triggerSchedule(database, 'tick')
-      await until(async () => (await countWhere('crashes = 0')) === 1)
-
-      assert.match(parked.lastError ?? '', /parked for an hour, because 4 attempts in a row/)
-      assert.deepEqual([parked.status, before, await runs()], ['failing', [], ['only 0']])
+      await miss(rig)
+      await untilCount(rig, 'started', 8).finally(gate.resolve)
     })
 
     test('a run that hangs fails at its timeout', async () => {
-      start({ timeout: '1m', prepare: () => new Promise(() => {}) })
-      await miss(1)
+      await using rig = await JobRig.open(engine, release({ timeout: '50ms', prepare: hang }))
+      await miss(rig)
 
-      await until(async () => (await status()).status === 'failing')
+      await until(rig, 'failing')
 
-      assert.match((await status()).lastError ?? '', /^HF_DEADLINE_EXPIRED/)
+      assert.match((await status(rig)).lastError ?? '', /did not finish within its `timeout`/)
     })
 
-    test('shutdown rolls back a long run and releases its claim', async () => {
-      let hasStarted = false
-      const hang = (): Promise<void> => {
-        hasStarted = true
-        return new Promise(() => {})
+    test('shutdown hands a long run over', async () => {
+      await using rig = await JobRig.open(engine, release({ name: 'first', prepare: hang }))
+      await miss(rig)
+      await untilCount(rig, 'started')
+
+      await rig.stop()
+      await rig.addInstance(release({ name: 'second' }))
+      await untilCount(rig, 'completed')
+
+      assert.deepEqual(await rig.lines(), ['second 0'])
+    })
+
+    test('a backfill and a requested run take their turns, and keep the regular slot', async () => {
+      const unfinished: number[] = []
+      const prepare = async (): Promise<unknown> =>
+        unfinished.push(
+          (await rig.db.query(`select from hf.job where status = 'running'`)).rowCount,
+        )
+      await using rig: JobRig = await JobRig.open(engine, release({ prepare }), 2)
+      await until(rig, 'waiting')
+      const before = await status(rig)
+
+      const period = { from: `${YEAR - 3}-01-01T00:00Z`, to: `${YEAR - 1}-01-01T00:00Z` }
+      await operate(rig, 'schedules.backfill', { ...tick, ...period })
+      await operate(rig, 'schedules.trigger', tick)
+      await untilCount(rig, 'completed', 4)
+
+      assert.deepEqual(await rig.lines(), ['only 3', 'only 2', 'only 1', 'only 0'])
+      assert.deepEqual([await status(rig), unfinished], [before, [1, 1, 1, 1]])
+    })
+
+    test('a backfill repeats the idempotency key of a slot', async () => {
+      await using rig = await JobRig.open(engine, release())
+      await miss(rig)
+      await untilCount(rig, 'completed')
+
+      const slot = `${YEAR}-01-01T00:00Z`
+      await operate(rig, 'schedules.backfill', { ...tick, from: slot, to: slot })
+
+      const { rows } = await rig.db.query(
+        `select count(*)::int from hf.job group by context->'idempotencyKey'`,
+      )
+      assert.deepEqual(rows, [{ count: 2 }])
+    })
+
+    test('a pause without an expiry lasts until it is cleared, and never returns', async () => {
+      await using rig = await JobRig.open(engine, release())
+      const target = 'media@tick'
+      const ageThenChange = async (): Promise<void> => {
+        await rig.db.query(
+          `update hf.override set starts_at = starts_at - interval '5 years', ends_at = ends_at - interval '5 years'`,
+        )
+        const before = await status(rig)
+        await operate(rig, 'overrides.set', { target: 'media', rate: 1, for: '1s' })
+        assert.deepEqual(await status(rig), before)
       }
-      const first = start({ name: 'first', run: hang })
-      await miss(1)
-      await until(() => hasStarted)
+      await until(rig, 'waiting')
+      await assert.rejects(
+        operate(rig, 'overrides.set', { target: 'media', pause: true }),
+        /must expire/,
+      )
 
-      const stopped = first.worker.stop()
-      first.world.advance(3_000)
-      await stopped
-      start({ name: 'second' })
-      await until(isCaughtUp)
-
-      assert.deepEqual(await runs(), ['second 0'])
+      await operate(rig, 'overrides.set', { target, pause: true })
+      await ageThenChange()
+      assert.equal((await status(rig)).status, 'paused')
+      await operate(rig, 'overrides.clear', { target })
+      await ageThenChange()
+      assert.equal((await status(rig)).status, 'waiting')
     })
 
-    test('a requested run happens once and keeps the regular slot', async () => {
-      await assert.rejects(triggerSchedule(database, 'tick'), /no instance has started/)
-      start()
-      await until(isStored)
-      const before = await status()
+    test('D1: the old expression and zone stay in effect until no instance confirms them', async () => {
+      await using rig = await JobRig.open(engine, {}, 0)
+      const db = openDatabase(
+        { exclusive: false, acquire: (ms) => rig.pool.acquire(ms), close: async () => {} },
+        { clock: nodeClock, timers: nodeTimers, random: nodeRandom },
+      )
+      await migrate(db, [], ALL_FEATURES)
+      const [old, next] = [jobsOf(), jobsOf({ timeZone: 'Asia/Kathmandu' })]
+      /** Lets time pass, and returns the time of day of the next slot after one instance's step. */
+      const step = async (seconds: number, jobs: typeof old): Promise<unknown> => {
+        await db.query(
+          `update hf.job_schedule set challenged_at = challenged_at - interval '${seconds} seconds'`,
+        )
+        await storeDeclared(db, jobs)
+        return (
+          await db.query<{ time: string }>(
+            `select to_char(slot_at at time zone 'UTC', 'HH24:MI') as time from hf.job_schedule`,
+          )
+        ).rows[0]?.time
+      }
+      const wakesOld = async (): Promise<boolean> =>
+        (await db.query(selectUnsettled(old, (value) => `'${String(value)}'`))).rowCount === 1
 
-      const { outcome, slot } = await triggerSchedule(database, 'tick')
-      await until(isCaughtUp)
-
-      assert.equal(outcome, 'added')
-      assert.deepEqual(await status(), { ...before, lastSlot: slot })
-      assert.deepEqual(await runs(), ['only 0'])
+      assert.deepEqual([await step(0, old), await wakesOld()], ['00:00', false])
+      assert.deepEqual([await step(0, next), await wakesOld()], ['00:00', true])
+      assert.deepEqual([await step(4, old), await step(15, next)], ['00:00', '00:00'])
+      assert.equal(await step(15, next), '18:15')
+      // A rollback works the same way, and keeps a slot that is due.
+      await db.query(`update hf.job_schedule set slot_at = '2020-01-01T07:00Z'`)
+      await step(0, old)
+      assert.deepEqual([await step(15, old), await wakesOld()], ['07:00', false])
     })
 
-    test('a request during a run changes nothing', async () => {
-      const gate = Promise.withResolvers<void>()
-      start({ prepare: () => gate.promise })
-      await miss(1)
-      await until(async () => (await status()).status === 'running')
-      const before = await status()
-
-      const trigger = await triggerSchedule(database, 'tick')
-      const later = await status().finally(gate.resolve)
-
-      assert.deepEqual([trigger, later], [{ outcome: 'running', slot: before.slot }, before])
-    })
-
-    test('R4: a challenge is due work for an idle instance', async () => {
-      const { worker } = start()
-      await until(isStored)
-      await worker.stop()
-      const params: unknown[] = []
-      const dueAt = selectNextStep([await status()], (value) => `$${params.push(value)}`)
-      const isDue = async (): Promise<boolean> =>
-        (await database.query(`select where ${dueAt} <= now()`, params)).rowCount === 1
-      assert.equal(await isDue(), false)
-
-      await database.query('update hf.schedule set challenged_at = now()')
-
-      assert.equal(await isDue(), true)
-    })
-
-    const { url } = connections
-    if (url === undefined) return
-
-    test('R4: the old expression stays in effect until its last instance stops', async () => {
-      const old = start({ name: 'old' })
-      await until(isStored)
-      start({ name: 'new', cron: '0 0 1 7 *' })
-      await miss(1)
-      await until(isCaughtUp)
-      await until(() => age(4))
-      await until(async () => {
-        const { rows } = await database.query('select from hf.schedule where challenged_at is null')
-        return rows.length === 1
-      }, [old])
-      assert.equal((await status()).cron, '@yearly')
-
-      await old.worker.stop()
-      await until(() => age(15))
-      await until(async () => (await status()).cron === '0 0 1 7 *')
-
-      assert.deepEqual(await runs(), ['old 0'])
-      assert.match((await status()).slot ?? '', /-07-01T00:00/)
-    })
-
-    const holdfast = (...args: readonly string[]) =>
-      runCli(['schedules', ...args, 'test/features/schedules/jobs'], { DATABASE_URL_JOBS: url })
+    if (engine !== postgres) return
 
     test('the CLI lists a schedule, requests a run and rejects an unknown name', async () => {
-      const { worker } = start()
-      await until(isStored)
-      await worker.stop()
+      await using rig = await JobRig.open(engine, {}, 0)
+      const holdfast = (...args: readonly string[]) =>
+        runCli(['schedules', ...args, 'test/features/schedules/jobs'], {
+          DATABASE_URL_JOBS: rig.pool.url ?? '',
+        })
+      await migrate(rig.db, await readMigrations(yearly.services[0] ?? assert.fail()), ALL_FEATURES)
+      assert.match((await holdfast('run', 'tick')).errors, /no instance has started/)
+      await storeDeclared(rig.db, jobsOf())
 
       const requested = await holdfast('run', 'tick', '--json')
-      await database.query(`update hf.schedule set last_error = 'HF_DB_TIMEOUT', attempts = 2`)
+      await rig.db.query(`update hf.job set error = 'HF_DB_TIMEOUT'`)
+      await rig.db.query('update hf.job_schedule set last_job = (select id from hf.job)')
       const [listed, unknown] = await Promise.all([holdfast('list'), holdfast('run', 'tock')])
 
-      assert.match(requested.out, /"outcome": ?"added"/)
+      assert.match(requested.out, /"slot"/)
       assert.match(
         listed.out,
-        /jobs@tick {2}'@yearly' UTC {2}failing[^]*2 attempts[^]*HF_DB_TIMEOUT[^]*declares '@yearly' Europe\/Berlin/,
+        /jobs@tick {2}'@yearly' UTC {2}failing[^]*not finished[^]*HF_DB_TIMEOUT[^]*declares '@yearly' Europe\/Berlin/,
       )
       assert.match(unknown.errors, /unknown schedule 'tock'. Declared schedules: jobs@tick/)
       assert.deepEqual([requested.code, listed.code, unknown.code], [0, 1, 2])

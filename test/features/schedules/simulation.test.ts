@@ -197,3 +197,45 @@ test('a handler that throws is a violation unless it is allowed', async () => {
   assert.match(JSON.stringify(violation), /RangeError: no such month.*simulation\.test\.ts/)
   assert.deepEqual(allowed.violations, [])
 })
+
+/** Runs a system without faults, and returns the minutes of the slots that have committed. */
+async function minutesOf(
+  scheduled: System,
+  workload: NonNullable<SimulateOptions['workload']>,
+): Promise<number[]> {
+  let minutes: number[] = []
+  const { violations } = await simulate(scheduled, {
+    seeds: 1,
+    faults: [],
+    allow: { ...allow, errors: [{ operation: 'jobs@tick', error: /month/ }] },
+    workload,
+    finally: {
+      read: async ({ sql }) => {
+        const rows = await sql(
+          'jobs',
+        )`select extract(minute from slot) as minute from run order by place`
+        minutes = rows.map((row) => Number(row['minute']))
+      },
+    },
+  })
+  assert.deepEqual(violations, [])
+  return minutes
+}
+
+test('a failing slot does not delay the next one until its retry', async () => {
+  let attempts = 0
+  const failingOnce = release('only', { cron: '* * * * *', retry: ['1h'] }, () => {
+    if ((attempts += 1) === 1) throw new RangeError('no such month')
+  })
+
+  assert.deepEqual(await minutesOf(failingOnce, (world) => world.sleep('190s')), [2, 3])
+})
+
+test('the slots of a pause count as missed', async () => {
+  const minutes = await minutesOf(release('only', { cron: '* * * * *' }), async (world) => {
+    await world.override('jobs@tick', { pause: true, for: '130s' })
+    await world.sleep('10s')
+  })
+
+  assert.deepEqual(minutes, [2])
+})

@@ -11,7 +11,7 @@ import { Loaded } from '../components/loaded.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { RelativeTime, ServiceName } from '../components/values.tsx'
-import { countOf, formatCount, formatDuration, NONE } from '../format.ts'
+import { formatCount, formatDuration, NONE } from '../format.ts'
 
 const LEADER_COLUMNS: readonly Column<Leader>[] = [
   { title: 'Lease', width: 120, cell: ({ state }) => <StatusBadge status={state} /> },
@@ -110,15 +110,11 @@ export function LeadersPage() {
   )
 }
 
-function Cron({ schedule: { cron, timeZone, attempts, lastError } }: { schedule: Schedule }) {
+function Cron({ schedule: { cron, timeZone, lastError } }: { schedule: Schedule }) {
   return (
     <>
       <code>{cron}</code> <span class="muted">{timeZone}</span>
-      {lastError !== null && (
-        <p class="text-bad">
-          {countOf(attempts, 'failed attempt')}: {lastError}
-        </p>
-      )}
+      {lastError !== null && <p class="text-bad">{lastError}</p>}
     </>
   )
 }

@@ -846,9 +846,8 @@ export interface Schedule {
   readonly cron: string
   readonly timeZone: string
   readonly nextAtMs: number | null
-  /** The most recent slot that committed. */
+  /** The most recent slot that was enqueued. */
   readonly lastAtMs: number | null
-  readonly attempts: number
   readonly lastError: string | null
 }
 

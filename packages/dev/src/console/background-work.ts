@@ -124,9 +124,9 @@ export async function listSchedules({
   const { items, unavailable } = await fleet.gather(services, async (service) =>
     fleet.read(service, 'schedules.list'),
   )
-  const schedules = items.map(({ nextAt, lastSlot, ...schedule }) => ({
+  const schedules = items.map(({ slot, lastSlot, ...schedule }) => ({
     ...schedule,
-    nextAtMs: parseDateMs(nextAt ?? '') ?? null,
+    nextAtMs: parseDateMs(slot ?? '') ?? null,
     lastAtMs: parseDateMs(lastSlot ?? '') ?? null,
   }))
   return { schedules, unavailable }

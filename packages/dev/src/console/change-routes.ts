@@ -91,9 +91,8 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/schedule/trigger': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {
-      const { outcome } = await change(context, given, 'schedules.trigger')
-      if (outcome !== 'running') return { message: 'The schedule is due now.' }
-      throw new RequestError(409, 'The schedule is already running. Nothing was changed.')
+      await change(context, given, 'schedules.trigger')
+      return { message: 'A run of the schedule is enqueued.' }
     },
   },
   'POST /api/reconciliation/compare': {

@@ -201,11 +201,13 @@ export function findBackgroundCallers(
   const schedules = service.schedules
     .filter(({ handler }) => handler.prepare !== undefined)
     .map(({ name }): BackgroundCaller => ({ kind: 'schedule', name, isCompensation: false }))
-  const jobs = service.jobs.map(({ name }): BackgroundCaller => ({
-    kind: 'job',
-    name,
-    isCompensation: false,
-  }))
+  const jobs = service.jobs
+    .filter(({ schedule }) => schedule === undefined)
+    .map(({ name }): BackgroundCaller => ({
+      kind: 'job',
+      name,
+      isCompensation: false,
+    }))
   return [...schedules, ...jobs]
 }
 
@@ -257,7 +259,7 @@ function buildSchedule(owner: Service, declared: Schedule): ScheduleNode {
 
 function buildJobs(owner: Service): readonly JobNode[] {
   return owner.jobs
-    .filter(({ saga }) => saga === undefined)
+    .filter(({ saga, schedule }) => (saga ?? schedule) === undefined)
     .map((declared) => {
       const { service, name, version, timeoutMs, retry, concurrency, rate } = declared
       const [id, calls] = [jobOperation(declared), listAssumedCalls(owner)]

@@ -119,10 +119,6 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
           rate('Saga changes', 'sagaChanges', ['service', 'saga', 'change']),
         ],
       ),
-      ...onlyIf(
-        services.some(({ schedules }) => schedules.length > 0),
-        [rate('Scheduled runs', 'scheduleRuns', ['service', 'schedule', 'outcome'])],
-      ),
       ...onlyIf(hasLeases, [gauge('Held leases', 'sum', ['leasesHeld'], ['service', 'lease'])]),
     ],
     Instances: [

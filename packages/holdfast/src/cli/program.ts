@@ -102,7 +102,9 @@ function addOperationalCommands(cli: Command): void {
   addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
   addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
-  addScheduleCommands(cli.command('schedules').description('inspect, pause and run cron schedules'))
+  addScheduleCommands(
+    cli.command('schedules').description('inspect, run and backfill cron schedules'),
+  )
   addProjectionCommands(
     cli.command('projections').description('inspect, retry and rebuild projections'),
   )

@@ -38,7 +38,7 @@ test('S1: each group leaves room for its neighbors', async () => {
     await flood({ kind: 'sagas', operation: 'a', account: 'acme' }),
     await flood({ kind: 'sagas', operation: 'b' }),
     await flood({ kind: 'events', operation: 'c' }),
-    await flood({ kind: 'schedules', operation: 'd' }),
+    await flood({ kind: 'jobs', operation: 'd' }),
     await flood({ operation: 'request', account: 'evil' }),
   ]
 

@@ -10,13 +10,12 @@ import {
   type StreamResults,
   streamsFeature,
 } from './event-sourcing/index.ts'
-import { type JobResults, type JobScheduleResults, jobsFeature } from './jobs/index.ts'
+import { type JobResults, type ScheduleResults, jobsFeature } from './jobs/index.ts'
 import { kafkaFeature, type KafkaResults } from './kafka/index.ts'
 import { type LeaderResults, leadersFeature } from './leaders/index.ts'
 import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
 import { replicasFeature } from './replicas/index.ts'
 import { type SagaResults, sagasFeature } from './sagas/index.ts'
-import { type ScheduleResults, schedulesFeature } from './schedules/index.ts'
 import { serverSentEventsFeature } from './server-sent-events/index.ts'
 import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
@@ -26,7 +25,6 @@ export const FEATURES: readonly Feature[] = [
   sagasFeature,
   streamsFeature,
   projectionsFeature,
-  schedulesFeature,
   leadersFeature,
   reconciliationFeature,
   followersFeature,
@@ -43,7 +41,6 @@ export type OperationResults = CoreResults &
   StreamResults &
   ProjectionResults &
   ScheduleResults &
-  JobScheduleResults &
   LeaderResults &
   KafkaResults &
   ReconciliationResults &

@@ -14,7 +14,7 @@ import type { HostOptions } from './host-options.ts'
 import type { DatabaseSnapshot } from './metrics/index.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
 
-/** An optional part of Holdfast, such as sagas or schedules. */
+/** An optional part of Holdfast, such as sagas or jobs. */
 export interface Feature {
   /** Also names its rows in `hf.migration`, so it never changes. */
   readonly name: string

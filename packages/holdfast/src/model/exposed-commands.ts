@@ -11,7 +11,6 @@ import { type ForeignService, isForeign } from './foreign-service.ts'
 import { jobOperation } from './jobs/job.ts'
 import { leaderOperation } from './leaders/leader.ts'
 import { sagaOperations } from './sagas/saga.ts'
-import { scheduleOperation } from './schedules/schedule.ts'
 import type { Service } from './service.ts'
 import type { System } from './system.ts'
 
@@ -93,13 +92,14 @@ function listWork(service: Service | ForeignService): Work[] {
     isForeign(service) ? service.subscriptions : service.subscriptions.filter(hasPrepare)
   ).map(({ event }) => retried(`${service.name}<${event.contract}.${event.name}`))
   if (isForeign(service)) return [...handlers, ...subscriptions]
-  const { name, jobs, sagas, schedules, leaders } = service
+  const { name, jobs, sagas, leaders } = service
   return [
     ...handlers,
     ...subscriptions,
     // The jobs include the `run` steps of sagas, and the leaders include reconciliations.
-    ...jobs.map((each) => retried(jobOperation(each))),
-    ...schedules.filter(hasPrepare).map((each) => retried(scheduleOperation(name, each.name))),
+    ...jobs
+      .filter(({ schedule }) => schedule === undefined || hasPrepare(schedule))
+      .map((each) => retried(jobOperation(each))),
     ...leaders.map((each) =>
       retried(
         leaderOperation(name, each.name),

@@ -170,6 +170,7 @@ export {
   type SchedulePrepareContext,
   slotsOf,
 } from './schedules/schedule.ts'
+export { scheduleJobName } from './schedules/schedule-job.ts'
 export {
   describeIssues,
   type InputOf,

@@ -35,6 +35,7 @@ import { routeShape } from './route.ts'
 import type { Saga } from './sagas/saga.ts'
 import { assertSagasBelong, withSagaSubscriptions } from './sagas/service-sagas.ts'
 import { stepJobsOf } from './sagas/step-jobs.ts'
+import { scheduleJobOf } from './schedules/schedule-job.ts'
 import { assertDistinctSchedules, type Schedule } from './schedules/schedule.ts'
 import { assertShardKeys, type ShardKeyTable } from './sharding/shard-keys.ts'
 import { assertShardable } from './sharding/shard-limits.ts'
@@ -150,7 +151,7 @@ export interface Service extends ServiceAuth {
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
   readonly sagas: readonly Saga[]
-  /** The declared jobs, and those of the sagas' `run` steps. */
+  /** The declared jobs, and those of the sagas' `run` steps and of the schedules. */
   readonly jobs: readonly Job[]
   readonly streams: readonly Stream[]
   readonly projections: readonly Projection[]
@@ -186,14 +187,14 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
   assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
   assertOneOf(where, 'migratedBy', db.migratedBy ?? 'holdfast', ['holdfast', 'external'])
-  assertDistinctSchedules(where, options.schedules ?? [])
   // No value has any of the other types that `CheckedHandlers` can be.
   const definitions = options.handlers as Readonly<
     Record<string, HandlerDefinition<never, never, unknown>>
   >
   assertImplementsContract(contract, definitions)
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
-  const { sagas = [], jobs = [] } = options
+  const { sagas = [], jobs = [], schedules = [] } = options
+  assertDistinctSchedules(where, schedules)
   assertJobsBelong(contract['~contract'].name, jobs)
   assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [], jobs)
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
@@ -212,14 +213,18 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
-    schedules: options.schedules ?? [],
+    schedules,
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
     subscriptions: withSagaSubscriptions(subscriptions, sagas),
     sagas,
-    jobs: [...jobs, ...sagas.flatMap(stepJobsOf)],
+    jobs: [
+      ...jobs,
+      ...sagas.flatMap(stepJobsOf),
+      ...schedules.map((each) => scheduleJobOf(contract['~contract'].name, each)),
+    ],
     streams: checkStreams(contract, options.streams ?? []),
     projections: checkProjections(where, options.projections ?? [], options.streams ?? []),
     leaders,

@@ -27,7 +27,7 @@ export interface PublicClient {
 }
 
 /** The kinds of work that a service does without a request. */
-export type BackgroundKind = 'events' | 'sagas' | 'jobs' | 'schedules' | 'projections' | 'leaders'
+export type BackgroundKind = 'events' | 'sagas' | 'jobs' | 'projections' | 'leaders'
 
 /** Holds the context of the current operation. */
 export interface OperationContext {

@@ -94,7 +94,6 @@ const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
   error: 'error',
   'access.denied': 'warn',
   'schedule.skipped': 'warn',
-  'schedule.completed': 'debug',
   'query.routed': 'debug',
   'event.emitted': 'debug',
   'event.delivered': 'debug',

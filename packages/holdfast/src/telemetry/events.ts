@@ -209,19 +209,6 @@ export type TelemetryEvent =
       readonly traceId: string | undefined
     }
   | {
-      /** An attempt to run a schedule ended. A failure is also reported as an `error`. */
-      readonly type: 'schedule.completed'
-      readonly service: string
-      readonly schedule: string
-      /** The slot, in ISO 8601. */
-      readonly slot: string
-      /** The error code of a failed attempt, or `undefined` if the slot committed. */
-      readonly code: Code | undefined
-      readonly attempts: number
-      readonly durationMs: number
-      readonly traceId: string
-    }
-  | {
       /** The slots from `from` until before `resumesAt` were missed and will not run. */
       readonly type: 'schedule.skipped'
       readonly service: string

@@ -36,7 +36,7 @@ async function createUrls(): Promise<ShopUrls> {
 }
 
 const isProbe = (text: string): boolean =>
-  ['hf.outbox', 'hf.saga', 'hf.schedule'].every((table) => text.includes(table))
+  ['hf.outbox', 'hf.saga', 'hf.job_schedule'].every((table) => text.includes(table))
 
 /** Waits for a probe on behalf of the relay, the saga worker and the scheduler. */
 async function waitUntilAsleep({ orders: url }: ShopUrls): Promise<void> {
@@ -104,7 +104,7 @@ describe('an idle service', { concurrency: true }, () => {
     await client.query(`begin; insert into orders (id) values ('a')`)
     await outbox(orders, shop).placed(fromPg(client), { id: 'a' }, { delay: '1s' })
     await startSaga(fromPg(client), confirmation, { id: 'a' })
-    await client.query(`update hf.schedule set slot_at = now(), next_at = now(); commit`)
+    await client.query(`update hf.job_schedule set slot_at = now(), next_at = now(); commit`)
     await client.end()
 
     await waitForOrder(urls, 'a')

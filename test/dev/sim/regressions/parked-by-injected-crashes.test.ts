@@ -23,6 +23,7 @@ class CrashLoop {
 
   readonly onTelemetry: NonNullable<SimulateOptions['onTelemetry']> = (event) => {
     this.isParked ||= event.type === 'error' && String(event.error).includes('is parked')
+    this.isParked ||= event.type === 'job' && event.change === 'parked'
   }
 
   readonly run = async (): Promise<void> => {
@@ -75,7 +76,7 @@ const SCENARIOS = {
       plan: hasFault ? earlyCrashes('jobs') : [],
       onTelemetry,
       allow: { emptyWorkload: true },
-      workload: (world) => world.sleep('30s'),
+      workload: (world) => world.sleep('2m'),
       eventually: {
         'a slot commits': async ({ sql }) =>
           assert.notEqual((await sql('jobs')`select from run`).length, 0),
@@ -97,6 +98,9 @@ for (const [name, run] of Object.entries(SCENARIOS)) {
   test(`a ${name} that is parked without a fault is a violation`, async () => {
     const { violations } = await run(new CrashLoop(), false)
 
-    assert.match(JSON.stringify(violations), /is parked for an hour/)
+    assert.match(
+      JSON.stringify(violations),
+      name === 'schedule' ? /stopped 6 times in a row/ : /is parked for an hour/,
+    )
   })
 }

@@ -86,8 +86,6 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `⇠ ${event.event.padEnd(30)} ${event.duplicate ? paint('yellow', 'duplicate') : paint('green', 'ok')} ${formatMs(event.durationMs)} ${paint('dim', shortenId(event.id))}`
     case 'event.delivery_failed':
       return describeDeliveryFailure(event)
-    case 'schedule.completed':
-      return `@ ${event.schedule.padEnd(30)} ${formatOutcome(event.code === undefined ? 'ok' : 'failed')} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}  ${paint('dim', `slot ${event.slot}`)}`
     case 'schedule.skipped':
       return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed slots from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':

@@ -9,7 +9,6 @@ import {
   isForeign,
   matchRoute,
   type Operation,
-  scheduleOperation,
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
@@ -36,9 +35,6 @@ export function listOperations(system: System): readonly string[] {
 
 /** Lists everything that has a handler: operations, schedules, leaders, jobs and saga steps. */
 export function listHandlers(system: System): readonly string[] {
-  const scheduled = system.services.flatMap(({ name, schedules }) =>
-    schedules.map((each) => scheduleOperation(name, each.name)),
-  )
   const led = system.services.flatMap(({ name, leaders }) =>
     leaders.map((each) => leaderOperation(name, each.name)),
   )
@@ -47,7 +43,6 @@ export function listHandlers(system: System): readonly string[] {
   )
   return [
     ...listOperations(system),
-    ...scheduled,
     ...led,
     ...projected,
     ...system.services.flatMap(({ jobs }) => jobs.map(jobOperation)),

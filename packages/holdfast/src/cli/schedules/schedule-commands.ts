@@ -17,18 +17,8 @@ export function addScheduleCommands(parent: Command): void {
     .option('--after <cursor>', 'with --job: continue after the previous page')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await schedules()).runList(folder, options))
-  addChange(parent, 'run', 'make a schedule run once now, on a running instance').action(
+  addChange(parent, 'run', 'enqueue one extra run of a schedule').action(
     async (name, folder, options) => (await schedules()).runTrigger(name, folder, options),
-  )
-  addChange(parent, 'pause', 'stop a schedule from starting runs').action(
-    async (name, folder, options) => (await schedules()).runControl('pause', name, folder, options),
-  )
-  addChange(
-    parent,
-    'resume',
-    'continue a paused schedule; the slots in between count as missed',
-  ).action(async (name, folder, options) =>
-    (await schedules()).runControl('resume', name, folder, options),
   )
   addChange(parent, 'backfill', 'run the past slots of a period, even those that have already run')
     .requiredOption('--from <time>', 'the start of the period, such as 2027-01-01T00:00Z')

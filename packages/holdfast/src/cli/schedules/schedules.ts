@@ -4,8 +4,7 @@
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { jobOperation, scheduleOperation, type Service, type System } from '../../model/index.ts'
 import type { OperationResults } from '../../features/index.ts'
-import type { JobScheduleStatus } from '../../features/jobs/index.ts'
-import type { ScheduleStatus, Trigger } from '../../features/schedules/index.ts'
+import type { ScheduleStatus } from '../../features/jobs/index.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
@@ -47,33 +46,21 @@ async function listOfJob(system: System, job: string, options: ListOptions): Pro
   const page = await runOnService(system, service, 'jobSchedules.list', { name, tenant, after })
   if (page.schedules.some(needsAttention)) process.exitCode = 1
   if (options.json) return printJson(page)
-  for (const each of page.schedules) printJobSchedule(each)
+  for (const each of page.schedules) printSchedule(each)
   if (page.schedules.length === 0) print('no schedules')
   if (page.next !== null) print(`For the next page, add: --after ${page.next}`)
 }
 
-/** Requests one run of a schedule. Exits with 1 if it is running, because nothing is changed. */
+/** Enqueues one extra run of a schedule. */
 export async function runTrigger(
   given: string,
   folder: string,
   options: ChangeOptions,
 ): Promise<void> {
-  const { outcome } = await runChange('trigger', { given, folder, ...options }, describeTrigger)
-  if (outcome === 'running') process.exitCode = 1
-}
-
-/** Pauses or resumes a schedule. */
-export async function runControl(
-  action: 'pause' | 'resume',
-  given: string,
-  folder: string,
-  options: ChangeOptions,
-): Promise<void> {
-  const state = action === 'pause' ? 'paused' : 'active'
   await runChange(
-    action,
+    'trigger',
     { given, folder, ...options },
-    ({ isChanged }) => `is ${isChanged ? 'now' : 'already'} ${state}`,
+    ({ slot }) => `will run the extra slot ${slot}. To see the result, run: holdfast jobs list`,
   )
 }
 
@@ -90,24 +77,18 @@ export async function runBackfill(
   )
 }
 
-type Action = 'trigger' | 'pause' | 'resume' | 'backfill'
-type ResultOf<A extends Action> =
-  | OperationResults[`schedules.${A}`]
-  | OperationResults[`jobSchedules.${A}`]
-
-async function runChange<A extends Action>(
+async function runChange<A extends 'trigger' | 'backfill'>(
   action: A,
   options: ChangeOptions & { readonly given: string; readonly folder: string },
-  describe: (result: ResultOf<A>) => string,
-): Promise<ResultOf<A>> {
+  describe: (result: OperationResults[`schedules.${A}`]) => string,
+): Promise<void> {
   const { given, id, tenant, from, to } = options
   const isDeclared = id === undefined
   if (isDeclared && tenant !== undefined)
     throw new HoldfastError('HF_USAGE', { detail: '--tenant needs --id' })
   const system = await loadSystem(options.folder)
   const { service, name, operation } = findByName(system, isDeclared ? 'schedule' : 'job', given)
-  const group = isDeclared ? 'schedules' : 'jobSchedules'
-  const result = await runOnService(system, service, `${group}.${action}` as const, {
+  const result = await runOnService(system, service, `schedules.${action}` as const, {
     name,
     ...(!isDeclared && { id, tenant }),
     ...(action === 'backfill' && { from, to }),
@@ -115,13 +96,6 @@ async function runChange<A extends Action>(
   })
   if (options.json) printJson({ service: service.name, name, id, tenant, ...result })
   else print(`${paint('cyan', isDeclared ? operation : `${operation} ${id}`)}  ${describe(result)}`)
-  return result
-}
-
-function describeTrigger({ outcome, slot }: Trigger): string {
-  if (outcome === 'running') return `is busy with the slot ${slot}. Nothing was changed.`
-  const what = outcome === 'added' ? 'an extra run with the slot' : 'the pending slot'
-  return `${what} ${slot} is due now. To see the result, run: holdfast schedules list`
 }
 
 function findByName(
@@ -153,35 +127,22 @@ function findByName(
   })
 }
 
-function needsAttention({ status }: ScheduleStatus | JobScheduleStatus): boolean {
+function needsAttention({ status }: ScheduleStatus): boolean {
   return status === 'failing' || status === 'overdue'
 }
 
 function printSchedule(schedule: ScheduleStatus): void {
-  const { service, name, status, cron, timeZone, declared, slot, nextAt, lastError } = schedule
-  const title = paint('cyan', escapeText(scheduleOperation(service, name)))
+  const { service, name, tenant, id, status, cron, timeZone, declared, lastError } = schedule
+  const title = `${id || scheduleOperation(service, name)}${tenant && ` (tenant ${tenant})`}`
   const state = needsAttention(schedule) ? paint('red', status) : status
-  print(`${title}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
+  print(`${paint('cyan', escapeText(title))}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
   if (status === 'new') return print('    No instance has started with this schedule yet.')
-  const next = status === 'undeclared' ? '' : `  next slot ${slot}`
-  print(`    last committed ${schedule.lastSlot ?? 'never'}${next}`)
-  if (status === 'failing' && lastError !== null) {
-    print(`    ${plural(schedule.attempts, 'attempt')}, next at ${nextAt}`)
-    print(`    ${escapeText(lastError)}`)
-  }
+  const next = status === 'undeclared' ? '' : `  next slot ${schedule.slot}`
+  print(`    last enqueued ${schedule.lastSlot ?? 'never'}${next}`)
+  if (schedule.unfinishedJob !== null) print(`    Job ${schedule.unfinishedJob} has not finished.`)
+  if (lastError !== null) print(`    ${escapeText(lastError)}`)
   if (declared === null) return
   print(
     `    This release declares '${declared.cron}' ${declared.timeZone}, which takes effect when only its instances are running.`,
   )
-}
-
-function printJobSchedule(schedule: JobScheduleStatus): void {
-  const { tenant, id, status, cron, timeZone, slot, lastSlot, unfinishedJob, error } = schedule
-  const title = paint('cyan', escapeText(tenant === '' ? id : `${id} (tenant ${tenant})`))
-  const state = needsAttention(schedule) ? paint('red', status) : status
-  print(`${title}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
-  print(`    last enqueued ${lastSlot ?? 'never'}  next slot ${slot}`)
-  if (unfinishedJob !== null)
-    print(`    Slots are skipped until job ${unfinishedJob} has finished.`)
-  if (error !== null) print(`    ${escapeText(error)}`)
 }

@@ -15,7 +15,7 @@ export {
 export { jobsFeature } from './feature.ts'
 export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL } from './runtime.ts'
 export { JOB_SIMULATOR_SQL } from './simulator-sql.ts'
-export type { JobScheduleResults, JobScheduleStatus } from './schedule-operations.ts'
+export type { ScheduleResults, ScheduleStatus } from './schedule-operations.ts'
 export { decodeValue, jobValues } from './values.ts'
 export type { AnyJobContext } from './attempt.ts'
 export { cancelJobs, findEndedJobs, readJobValues, retryJobs } from './children.ts'

@@ -1,45 +1,60 @@
 /**
- * The operator actions on schedules that were created at run time. Times are in ISO 8601.
+ * The operator actions on schedules. Times are in ISO 8601.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
-import { formatTimestamp, uuid } from '../../base/world/index.ts'
-import { auditStatement, type Transaction } from '../../db/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
+import { auditStatement } from '../../db/index.ts'
 import {
   type AdminOperations,
   change,
+  list,
+  listPausedTargets,
   onEachDatabase,
   type OperationCall,
   read,
 } from '../../host/index.ts'
+import { jobOperation, scheduleJobName, type Service } from '../../model/index.ts'
 import {
   enqueueSlots,
   IS_WRITABLE,
   SELECT_SCHEDULES,
   type StoredSchedule,
+  toSlotJob,
 } from './schedule-store.ts'
 import { parseSlots } from './schedules.ts'
 
-/** One schedule of a job. */
-export interface JobScheduleStatus extends Pick<
+/** A schedule that is declared, stored, or both. A declared one has an empty `tenant` and `id`. */
+export interface ScheduleStatus extends Pick<
   StoredSchedule,
-  'tenant' | 'id' | 'cron' | 'timeZone' | 'unfinishedJob' | 'error'
+  'tenant' | 'id' | 'cron' | 'timeZone'
 > {
-  readonly status: 'waiting' | 'running' | 'paused' | 'failing' | 'overdue'
-  readonly slot: string
+  readonly service: string
+  /** The name of a declared schedule, or else that of the job. */
+  readonly name: string
+  /**
+   * `new`: no instance has started with it. `overdue`: it was due over a minute ago and no instance
+   * has looked at it. `undeclared`: it is stored, but this release does not declare it.
+   */
+  readonly status: 'new' | 'waiting' | 'running' | 'paused' | 'failing' | 'overdue' | 'undeclared'
+  /** The expression of this release, if it is not the one in effect. */
+  readonly declared: { readonly cron: string; readonly timeZone: string } | null
+  /** The oldest slot that has been neither enqueued nor skipped. */
+  readonly slot: string | null
   readonly lastSlot: string | null
+  readonly unfinishedJob: string | null
+  readonly lastError: string | null
 }
 
 /** The result of each operation. */
-export interface JobScheduleResults {
-  /** `next` is the `after` of the next page. */
+export interface ScheduleResults {
+  'schedules.list': readonly ScheduleStatus[]
+  /** Those that were created at run time. `next` is the `after` of the next page. */
   'jobSchedules.list': {
-    readonly schedules: readonly JobScheduleStatus[]
+    readonly schedules: readonly ScheduleStatus[]
     readonly next: string | null
   }
-  'jobSchedules.pause': { readonly isChanged: boolean }
-  'jobSchedules.resume': { readonly isChanged: boolean }
-  'jobSchedules.trigger': { readonly outcome: 'added'; readonly slot: string }
-  'jobSchedules.backfill': { readonly slots: number }
+  'schedules.trigger': { readonly slot: string }
+  'schedules.backfill': { readonly slots: number }
 }
 
 const SELECTION = ['name', 'tenant', 'id']
@@ -47,39 +62,45 @@ const PAGE_ROWS = 100
 const OVERDUE_MS = 60_000
 
 /** The operations by name. */
-export const JOB_SCHEDULE_OPERATIONS: AdminOperations<JobScheduleResults> = {
+export const SCHEDULE_OPERATIONS: AdminOperations<ScheduleResults> = {
+  'schedules.list': list([], listDeclared),
   'jobSchedules.list': read(['name', 'tenant', 'after'], listSchedules),
-  'jobSchedules.pause': change(SELECTION, (call) => setPaused(call, true)),
-  'jobSchedules.resume': change(SELECTION, (call) => setPaused(call, false)),
-  'jobSchedules.trigger': change(SELECTION, (call) =>
-    withSchedule(call, async (tx, stored) => {
-      await enqueue(call, tx, stored, [stored.nowMs])
-      audit(call, tx, stored, 'run')
-      return { outcome: 'added', slot: formatTimestamp(stored.nowMs) }
-    }),
-  ),
-  'jobSchedules.backfill': change([...SELECTION, 'from', 'to'], (call) =>
-    withSchedule(call, async (tx, stored) => {
-      const { parameters } = call
-      const period = { fromMs: parameters.time('from'), toMs: parameters.time('to') }
-      const untilMs = Math.min(stored.nowMs, stored.slotMs - 1)
-      const slots = parseSlots(parameters.text('name'), stored).toBackfill(period, untilMs)
-      await enqueue(call, tx, stored, slots)
-      audit(call, tx, stored, 'backfill')
-      return { slots: slots.length }
-    }),
-  ),
+  'schedules.trigger': change(SELECTION, async (call) => {
+    const [slotMs = 0] = await enqueue(call, 'run', ({ nowMs }) => [Math.floor(nowMs)])
+    return { slot: formatTimestamp(slotMs) }
+  }),
+  'schedules.backfill': change([...SELECTION, 'from', 'to'], async (call) => {
+    const period = { fromMs: call.parameters.time('from'), toMs: call.parameters.time('to') }
+    const slots = await enqueue(call, 'backfill', (stored) =>
+      parseSlots(stored.name, stored).toBackfill(period, Math.min(stored.nowMs, stored.slotMs - 1)),
+    )
+    return { slots: slots.length }
+  }),
 }
 
-const SELECT_PAGE = `${SELECT_SCHEDULES} and (tenant, id) > ($2, $3) and ($4::text is null or tenant = $4)
+const SELECT_DECLARED = `${SELECT_SCHEDULES} and name like '${scheduleJobName('%')}'`
+const NO_PROGRESS = { slot: null, lastSlot: null, unfinishedJob: null, lastError: null }
+
+async function listDeclared(call: OperationCall): Promise<readonly ScheduleStatus[]> {
+  const { service, database } = call
+  const { rows } = await database.query<StoredSchedule>(SELECT_DECLARED)
+  const paused = await listPausedTargets(call)
+  const all = rows.map((each) => describe(service, each, paused))
+  for (const { name, cron, timeZone } of service.schedules) {
+    if (all.some((each) => each.name === name)) continue
+    const subject = { service: service.name, name, tenant: '', id: '' }
+    all.push({ ...subject, status: 'new', cron, timeZone, declared: null, ...NO_PROGRESS })
+  }
+  return all.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+const SELECT_PAGE = `${SELECT_SCHEDULES} and name = $1 and (tenant, id) > ($2, $3) and ($4::text is null or tenant = $4)
   order by tenant, id limit ${PAGE_ROWS + 1}`
 
 /** These bytes sort as the primary key does. */
 const positionOf = ({ tenant, id }: StoredSchedule): Buffer => Buffer.from(`${tenant}\0${id}`)
 
-async function listSchedules(
-  call: OperationCall,
-): Promise<JobScheduleResults['jobSchedules.list']> {
+async function listSchedules(call: OperationCall): Promise<ScheduleResults['jobSchedules.list']> {
   const { parameters } = call
   const [tenant, after] = [parameters.optionalText('tenant'), parameters.optionalText('after')]
   const from =
@@ -95,88 +116,74 @@ async function listSchedules(
     .toSorted((a, b) => positionOf(a).compare(positionOf(b)))
   const last = all.length > PAGE_ROWS ? all[PAGE_ROWS - 1] : undefined
   const next = last === undefined ? null : positionOf(last).toString('hex')
-  return { schedules: all.slice(0, PAGE_ROWS).map(describe), next }
+  const paused = await listPausedTargets(call)
+  const schedules = all.slice(0, PAGE_ROWS).map((each) => describe(call.service, each, paused))
+  return { schedules, next }
 }
 
-function describe(stored: StoredSchedule): JobScheduleStatus {
-  const { tenant, id, cron, timeZone, unfinishedJob, error, slotMs, lastSlotMs } = stored
-  const lastSlot = lastSlotMs === null ? null : formatTimestamp(lastSlotMs)
-  const progress = { status: statusOf(stored), slot: formatTimestamp(slotMs), lastSlot }
-  return { tenant, id, cron, timeZone, ...progress, unfinishedJob, error }
-}
-
-function statusOf({
-  nextMs,
-  nowMs,
-  error,
-  unfinishedJob,
-}: StoredSchedule): JobScheduleStatus['status'] {
-  if (nextMs === null) return 'paused'
-  if (error !== null) return 'failing'
-  if (nowMs - nextMs > OVERDUE_MS) return 'overdue'
-  return unfinishedJob === null ? 'waiting' : 'running'
-}
-
-async function setPaused(call: OperationCall, isPaused: boolean): Promise<{ isChanged: boolean }> {
-  return withSchedule(call, async (tx, stored) => {
-    if (isPaused === (stored.nextMs === null)) return { isChanged: false }
-    await tx.query(
-      'update hf.job_schedule set next_at = case when not $2::boolean then greatest(slot_at, now()) end where ctid = $1::text::tid',
-      [stored.location, isPaused],
-    )
-    audit(call, tx, stored, isPaused ? 'pause' : 'resume')
-    return { isChanged: true }
-  })
-}
-
-async function enqueue(
-  { service, world, parameters }: OperationCall,
-  tx: Transaction,
-  { location, nextMs }: StoredSchedule,
-  slots: readonly number[],
-): Promise<void> {
-  const job = service.jobs.find(({ name }) => name === parameters.text('name'))
-  if (job === undefined) throw usage(`the service '${service.name}' declares no job with this name`)
-  if (nextMs === null) throw usage('the schedule is paused. Resume it first')
-  const newId = (): string => uuid(world.random, world.clock.wallMs())
-  await enqueueSlots(
-    tx,
-    job,
-    slots.map((slotMs) => ({ location, id: newId(), slotMs })),
-  )
-}
-
-const LOCK = `${SELECT_SCHEDULES} and tenant = $2 and id = $3 and ${IS_WRITABLE} for no key update`
-
-/** Locks the selected schedule on the shard that has it. */
-async function withSchedule<T extends object>(
-  { databases, parameters }: OperationCall,
-  work: (tx: Transaction, stored: StoredSchedule) => Promise<T>,
-): Promise<T> {
-  const params = [
-    parameters.text('name'),
-    parameters.optionalText('tenant') ?? '',
-    parameters.text('id'),
-  ]
-  for (const database of databases) {
-    const result = await database.transaction({ timeoutMs: 30_000 }, async (tx) => {
-      const [stored] = (await tx.query<StoredSchedule>(LOCK, params)).rows
-      return stored && work(tx, stored)
-    })
-    if (result !== undefined) return result
+function describe(
+  service: Service,
+  stored: StoredSchedule,
+  paused: readonly string[],
+): ScheduleStatus {
+  const { name, tenant, id, cron, timeZone, lastSlotMs } = stored
+  const job = service.jobs.find((each) => each.name === name)
+  const own = job?.schedule ?? stored
+  const isInEffect = own.cron === cron && own.timeZone === timeZone
+  return {
+    service: service.name,
+    name: name.replace(scheduleJobName(''), ''),
+    tenant,
+    id,
+    status: job ? statusOf(stored, paused.includes(jobOperation(job))) : 'undeclared',
+    cron,
+    timeZone,
+    declared: isInEffect ? null : { cron: own.cron, timeZone: own.timeZone },
+    slot: formatTimestamp(stored.slotMs),
+    lastSlot: lastSlotMs === null ? null : formatTimestamp(lastSlotMs),
+    unfinishedJob: stored.unfinished?.id ?? null,
+    lastError: stored.error,
   }
+}
+
+function statusOf(stored: StoredSchedule, isPaused: boolean): ScheduleStatus['status'] {
+  if (isPaused) return 'paused'
+  if (stored.error !== null) return 'failing'
+  if (stored.nowMs - stored.nextMs > OVERDUE_MS) return 'overdue'
+  return stored.unfinished === null ? 'waiting' : 'running'
+}
+
+const LOCK = `${SELECT_SCHEDULES} and name = $1 and tenant = $2 and id = $3 and ${IS_WRITABLE} for no key update`
+
+/** Enqueues extra slots of the selected schedule, on the shard that has it, and returns them. */
+async function enqueue(
+  { service, world, databases, parameters, operator }: OperationCall,
+  action: string,
+  selectSlots: (stored: StoredSchedule) => readonly number[],
+): Promise<readonly number[]> {
+  const name = parameters.text('name')
+  const [tenant = '', id] = [parameters.optionalText('tenant'), parameters.optionalText('id')]
+  const job = service.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
+  if (job === undefined)
+    throw usage(
+      `the service '${service.name}' declares no ${id ? 'job' : 'schedule'} with this name`,
+    )
+  const item = tenant ? `${tenant}/${id}` : id
+  for (const database of databases) {
+    const enqueued = await database.transaction({ timeoutMs: 30_000 }, async (tx) => {
+      const [stored] = (await tx.query<StoredSchedule>(LOCK, [job.name, tenant, id ?? ''])).rows
+      if (stored === undefined) return undefined
+      const slots = selectSlots(stored)
+      const jobs = slots.map((slotMs) => toSlotJob(world, job, stored, slotMs))
+      await enqueueSlots(tx, job, jobs)
+      tx.beforeCommit(auditStatement(operator, { kind: 'schedule', name, item, action }))
+      return slots
+    })
+    if (enqueued !== undefined) return enqueued
+  }
+  if (item === undefined) throw usage(`no instance has started with the schedule '${name}' yet`)
   const orMoving = databases.length > 1 ? ', or its bucket is being cut over' : ''
   throw usage(`the job has no schedule with this ID and tenant${orMoving}`)
-}
-
-function audit(
-  call: OperationCall,
-  tx: Transaction,
-  { tenant, id }: StoredSchedule,
-  action: string,
-): void {
-  const subject = { name: call.parameters.text('name'), item: tenant ? `${tenant}/${id}` : id }
-  tx.beforeCommit(auditStatement(call.operator, { kind: 'schedule', ...subject, action }))
 }
 
 function usage(detail: string): HoldfastError {

@@ -1,5 +1,5 @@
 /**
- * Enqueues a job for each slot of the schedules that were created at run time. Every process that runs
+ * Enqueues a job for each slot of a schedule, whether declared or created at run time. Every process that runs
  * a job does this for its schedules. It runs none of the application's code, and reads no input.
  *
  * Invariants:
@@ -10,15 +10,15 @@
  *       waits for at most one step of each other schedule.
  *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.
  */
-import { formatTimestamp, uuid } from '../../base/world/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
 import {
   BackgroundLoop,
   type BackgroundWorker,
   describeError,
 } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Job } from '../../model/index.ts'
-import { deriveKey } from './idempotency-key.ts'
+import { type Job, jobOperation } from '../../model/index.ts'
+import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
 import { sweepIntervalMs } from '../../execution/work/index.ts'
 import type { JobRuntime } from './runtime.ts'
 import {
@@ -29,8 +29,10 @@ import {
   type ScheduleStep,
   selectNextSlot,
   type StoredSchedule,
+  toSlotJob,
 } from './schedule-store.ts'
 import { parseSlots } from './schedules.ts'
+import { decideSlot, type SlotDecision } from './slots.ts'
 import { jobValues } from './values.ts'
 
 const POLL_MS = 1_000
@@ -42,11 +44,7 @@ const PLAN_MS_MAX = 20
 /** The delay for a schedule that this process cannot evaluate. Another may know its time zone. */
 const RETRY_MS = 60_000
 
-type Timing = { readonly dueMs: number; readonly nextMs: number } | { readonly error: string }
-
-interface PlannedStep extends ScheduleStep {
-  readonly previous: StoredSchedule
-}
+type Decision = SlotDecision & { readonly error?: string }
 
 /** Runs the schedules of the given jobs on one database. */
 export class JobScheduler implements BackgroundWorker {
@@ -67,7 +65,10 @@ export class JobScheduler implements BackgroundWorker {
     this.#loop = new BackgroundLoop(context, {
       name: 'job scheduler',
       step: () => this.#step(),
-      idle: { dueAt: (bind) => selectNextSlot(bind(this.#jobs.map(({ name }) => name))) },
+      idle: {
+        dueAt: (bind) => `least(${selectNextSlot(bind(this.#jobs.map(({ name }) => name)))},
+          case when exists (${selectUnsettled(jobs, bind)}) then now() end)`,
+      },
     })
   }
 
@@ -84,6 +85,7 @@ export class JobScheduler implements BackgroundWorker {
   }
 
   async #step(): Promise<number> {
+    if (!(await storeDeclared(this.#context.database, this.#jobs))) this.#loop.markBusy()
     const startedMs = this.#nowMs
     const isSweep = this.#sweepDueMs <= startedMs
     const from = isSweep ? this.#beginning : this.#cursors
@@ -104,66 +106,72 @@ export class JobScheduler implements BackgroundWorker {
     const job = this.#jobs.find(({ name }) => name === cursor.name)
     if (job === undefined || this.#loop.isStopping) return false
     this.#loop.markBusy()
+    // The slots of a pause count as missed.
+    const overrides = this.#context.operatorOverrides?.find(
+      this.#nowMs,
+      [jobOperation(job)],
+      undefined,
+    )
+    if (overrides?.some(({ stored }) => stored.limits.pause) === true) return false
     const steps = await this.#context.database.transaction(TIMEOUT, async (tx) => {
       const planned = this.#plan(job, await lockDue(tx, cursor))
-      if (planned.length > 0) await saveSteps(tx, job, planned)
-      return planned
+      return planned.length > 0 ? saveSteps(tx, job, planned) : []
     })
     if (steps.some((each) => each.job !== undefined)) this.#runtime.announce(job.name)
     this.#report(job, steps)
     return steps.length > 0
   }
 
-  #plan({ name }: Job, due: readonly StoredSchedule[]): PlannedStep[] {
+  #plan(job: Job, due: readonly StoredSchedule[]): ScheduleStep[] {
     const untilMs = this.#nowMs + PLAN_MS_MAX
-    const timings = new Map<string, Timing>()
-    const steps: PlannedStep[] = []
+    const decisions = new Map<string, Decision>()
+    const steps: ScheduleStep[] = []
     for (const stored of due) {
-      const key = JSON.stringify([stored.cron, stored.timeZone, stored.slotMs])
-      const timing = timings.get(key) ?? evaluate(name, stored)
-      timings.set(key, timing)
-      steps.push({ ...this.#toStep(name, stored, timing), previous: stored })
+      const { location, cron, timeZone, slotMs, lastSlotMs, unfinished } = stored
+      // Schedules that differ only in the age of their jobs share a decision.
+      const key = JSON.stringify([cron, timeZone, slotMs, lastSlotMs, unfinished?.isRetrying])
+      const decision = decisions.get(key) ?? decide(job, stored)
+      decisions.set(key, decision)
+      const { enqueueMs, ...next } = decision
+      const added =
+        enqueueMs === undefined
+          ? undefined
+          : { ...toSlotJob(this.#context.world, job, stored, enqueueMs), replaces: unfinished?.id }
+      steps.push({ ...next, location, previousSlotMs: slotMs, job: added })
       if (this.#nowMs > untilMs) break
     }
     return steps
   }
 
-  #toStep(name: string, stored: StoredSchedule, timing: Timing): ScheduleStep {
-    const { location, slotMs, lastSlotMs, unfinishedJob, nowMs } = stored
-    if ('error' in timing) return { location, slotMs, nextMs: nowMs + RETRY_MS, ...timing }
-    const { dueMs, nextMs } = timing
-    const step = { location, slotMs: nextMs, nextMs }
-    if (unfinishedJob !== null || dueMs <= (lastSlotMs ?? 0)) return step
-    const { random, clock } = this.#context.world
-    const { tenant, id, bucket } = stored
-    const idempotencyKey = deriveKey(this.#context.service.name, name, tenant, id, bucket, dueMs)
-    const job = { location, id: uuid(random, clock.wallMs()), slotMs: dueMs, idempotencyKey }
-    return { ...step, job }
-  }
-
   /** Reports only the first failure and the first skip of a batch, so that an outage cannot flood the log. */
-  #report({ name }: Job, steps: readonly PlannedStep[]): void {
+  #report({ name, schedule }: Job, steps: readonly ScheduleStep[]): void {
     const { onTelemetry } = this.#context
     const service = this.#context.service.name
-    for (const { id } of steps.flatMap(({ job }) => job ?? []))
-      onTelemetry({ type: 'job', service, job: name, id, change: 'enqueued', traceId: undefined })
+    const subject = { type: 'job', service, job: name, traceId: undefined } as const
+    for (const { id, replaces } of steps.flatMap(({ job }) => job ?? [])) {
+      if (replaces !== undefined) onTelemetry({ ...subject, id: replaces, change: 'canceled' })
+      onTelemetry({ ...subject, id, change: 'enqueued' })
+    }
     const [problem] = steps.flatMap(({ error }) => error ?? [])
     if (problem !== undefined) this.#loop.report(jobValues.invalidValue(problem))
-    const skipped = steps.find((each) => (each.job ?? each).slotMs !== each.previous.slotMs)
+    const skipped = steps.find((each) => (each.job ?? each).slotMs !== each.previousSlotMs)
     if (skipped === undefined) return
-    const from = formatTimestamp(skipped.previous.slotMs)
+    const from = formatTimestamp(skipped.previousSlotMs)
     const resumesAt = formatTimestamp((skipped.job ?? skipped).slotMs)
-    onTelemetry({ type: 'schedule.skipped', service, schedule: name, from, resumesAt })
+    onTelemetry({
+      type: 'schedule.skipped',
+      service,
+      schedule: schedule?.name ?? name,
+      from,
+      resumesAt,
+    })
   }
 }
 
-/** Returns the most recent slot that is due, and the one after it. */
-function evaluate(name: string, stored: StoredSchedule): Timing {
+function decide({ name, schedule }: Job, stored: StoredSchedule): Decision {
   try {
-    const slots = parseSlots(name, stored)
-    const dueMs = slots.oldestOfLast(1, stored.slotMs, stored.nowMs)
-    return { dueMs, nextMs: slots.nextAfter(dueMs) }
+    return decideSlot(parseSlots(name, stored), stored, schedule)
   } catch (error) {
-    return { error: describeError(error) }
+    return { slotMs: stored.slotMs, nextMs: stored.nowMs + RETRY_MS, error: describeError(error) }
   }
 }

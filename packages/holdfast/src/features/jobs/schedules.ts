@@ -25,7 +25,7 @@ const UPSERT = `
     coalesce((select bucket from hf.job_schedule where ${IS_SELECTED} limit 1 for update), ${CURRENT_BUCKET}))
   on conflict (name, tenant, id, bucket) do update set cron = $4, time_zone = $5, key = $6, version = $7,
     input = excluded.input, context = excluded.context, error = null, slot_at = ${KEPT_OR_NEW_SLOT},
-    next_at = case when stored.next_at is not null then ${KEPT_OR_NEW_SLOT} end`
+    next_at = ${KEPT_OR_NEW_SLOT}`
 
 /** Creates or replaces a schedule. @throws HF_JOB_INVALID (effect none) */
 export async function scheduleJob(

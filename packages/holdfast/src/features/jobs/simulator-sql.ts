@@ -1,7 +1,7 @@
 /**
  * The SQL with which the simulator waits for jobs, and cancels and retries them.
  */
-import { isHeldSql, isOwnedSql } from '../../db/index.ts'
+import { isHeldSql, isOwnedSql, SERVICE_BUCKET } from '../../db/index.ts'
 import type { DueWork } from '../../execution/background/index.ts'
 import {
   CANCEL_SQL,
@@ -40,13 +40,16 @@ export const JOB_DUE_WORK: DueWork = {
     const limits = jobs.flatMap((job) =>
       (job.rate ?? job.breaker) === undefined ? [] : limitsOf(job, shards),
     )
+    // The retries of a declared schedule are recurring work, and the job of a removed one never runs.
+    const names = jobs.map(({ name }) => name).join()
+    const isLeftOut = `(bucket = ${SERVICE_BUCKET} and (status = 'scheduled' or name <> all('{${names}}')))`
     return `
       with running as materialized (select name from hf.job where status = 'running')
       select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
         greatest(wake_at, rate_end) as due_at, case when status = 'running' then id end as running_job,
         'saga ' || (parent->>'name') || ' ' || (parent->>'id') as parent
       from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
-      where expires_at is null and ${isOwnedSql()} and (status <> 'ready' or rate_end is not null
+      where expires_at is null and ${isOwnedSql()} and not ${isLeftOut} and (status <> 'ready' or rate_end is not null
         or not exists (select from running where running.name = job.name or job.crashes > 1))`
   },
 }

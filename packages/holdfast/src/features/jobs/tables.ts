@@ -45,14 +45,16 @@ create table hf.job_schedule (
   last_slot_at timestamptz,
   last_job     uuid,
   error        text,
+  challenged_at timestamptz,
   ${BUCKET_COLUMN},
   primary key (name, tenant, id, bucket)
 ) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 create index job_schedule_due on hf.job_schedule (name, next_at, tenant, id) where next_at is not null;
-comment on table  hf.job_schedule          is 'The schedules that were created at run time. Each slot copies key, version, input and context to a job';
+comment on table  hf.job_schedule          is 'One row per schedule. A declared one has an empty ID. Each slot copies key, version, input and context to a job';
 comment on column hf.job_schedule.slot_at  is 'Oldest slot that has been neither enqueued nor skipped';
-comment on column hf.job_schedule.next_at  is 'When the scheduler next looks at the row. Null while it is paused';
-comment on column hf.job_schedule.last_job is 'The job of last_slot_at. Slots are skipped until it has finished';
+comment on column hf.job_schedule.next_at  is 'When the scheduler next looks at the row. Null once a simulation has stopped it';
+comment on column hf.job_schedule.last_job is 'The job of last_slot_at. The next slot waits for it, or replaces it';
+comment on column hf.job_schedule.challenged_at is 'When an instance that declares another expression or zone challenged these. Cleared by instances that still declare them';
 comment on column hf.job_schedule.bucket   is 'Part of the primary key, so that an ID that is used on two shards cannot fail a move';
 
 create function hf.assert_job_held(is_held boolean) returns void language plpgsql as $$

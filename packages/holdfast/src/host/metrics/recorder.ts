@@ -63,10 +63,6 @@ function record(series: ServiceSeries, event: TelemetryEvent): void {
       return recordConsumption(series, event)
     case 'saga':
       return series.sagas.get(event.saga)?.get(event.change)?.(1)
-    case 'schedule.completed':
-      return series.schedules.get(event.schedule)?.get(event.code ? 'failed' : 'ok')?.(1)
-    case 'schedule.skipped':
-      return series.schedules.get(event.schedule)?.get('skipped')?.(1)
     case 'lease':
       return series.leases.get(leaseLabel(event.name))?.get(event.change)?.(1)
     case 'query.routed':
@@ -78,6 +74,7 @@ function record(series: ServiceSeries, event: TelemetryEvent): void {
     case 'job':
       return recordJob(series, event)
     case 'lifecycle':
+    case 'schedule.skipped':
     case 'compensation.unmatched':
       return undefined
     default:

@@ -35,7 +35,6 @@ export interface ServiceSeries {
   readonly consumed: ReadonlyMap<string, { readonly outcomes: Family; readonly duration: Series }>
   readonly jobs: ReadonlyMap<string, JobSeries>
   readonly sagas: ReadonlyMap<string, Family>
-  readonly schedules: ReadonlyMap<string, Family>
   readonly leases: ReadonlyMap<string, Family>
   readonly objectives: ReadonlyMap<string, Family>
   /** The inner keys are `replica`, and the reasons for which the primary served a query. */
@@ -103,7 +102,7 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
   const factory = new SeriesFactory(sink, { system: system.name, service: service.name })
   const families = (
     metric: CounterKey,
-    [label, declared]: readonly ['saga' | 'schedule' | 'lease' | 'objective', readonly string[]],
+    [label, declared]: readonly ['saga' | 'lease' | 'objective', readonly string[]],
     [inner, values]: readonly ['change' | 'outcome', readonly string[]],
   ): ReadonlyMap<string, Family> =>
     new Map(
@@ -111,7 +110,6 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     )
   const objectives = objectivesCountedBy(system, service.name)
   const leases = declaredLeases(system, service)
-  const schedules = namesOf(service.schedules)
   return {
     operations: createOperationSeries(service, factory),
     unmatched: factory.family('requests', { method: '_OTHER' }, 'outcome', REQUEST_OUTCOMES),
@@ -119,11 +117,6 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     ...createEventSeries(system, service, factory),
     jobs: new Map(service.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
     sagas: families('sagaChanges', ['saga', namesOf(service.sagas)], ['change', SAGA_CHANGES]),
-    schedules: families(
-      'scheduleRuns',
-      ['schedule', schedules],
-      ['outcome', ['ok', 'failed', 'skipped']],
-    ),
     leases: families(
       'leaseChanges',
       ['lease', leases],

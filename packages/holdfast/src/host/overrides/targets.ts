@@ -45,7 +45,7 @@ export function listOverrideTargets(service: Service): readonly OverrideTarget[]
 
 /** Returns the service that enforces the overrides of a target. @throws HF_USAGE if there is none. */
 export function serviceOfTarget({ services }: System, target: string): Service {
-  const service = services.find(({ name }) => name === target.split(/[.<>#:]/, 1)[0])
+  const service = services.find(({ name }) => name === target.split(/[.<>#:@]/, 1)[0])
   if (service !== undefined) return service
   throw new HoldfastError('HF_USAGE', {
     detail: `the target '${target}' does not begin with a service: ${services.map(({ name }) => name).join(', ')}`,

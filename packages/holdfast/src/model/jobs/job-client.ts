@@ -155,7 +155,7 @@ export interface JobWriter extends JobReader {
   setRate(job: JobReference, key: string, rate: KeyRate | null): Promise<void>
   /**
    * Creates or replaces a schedule. Each slot enqueues the job once, for the current principal. A slot
-   * is skipped while the previous job is unfinished, and of several missed slots only the latest counts.
+   * waits for the previous job, or replaces it if it is failing. Of several missed slots only the latest counts.
    *
    * @param id - 1 to 255 characters. Each job and tenant has its own IDs.
    * @throws HF_JOB_INVALID (effect none) if the ID, the expression, the zone or the input is invalid.

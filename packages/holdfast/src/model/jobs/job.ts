@@ -9,6 +9,7 @@ import type { PrincipalContext } from '../principal.ts'
 import type { TransactionContext } from '../handler.ts'
 import { type QueueLimits, type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
+import { type Schedule, scheduleOperation } from '../schedules/schedule.ts'
 import type { InputOf, OutputOf, Schema } from '../schema.ts'
 import type { ShardKey, ShardKeyFunction } from '../sharding/sharding-options.ts'
 import type { MaybeSharded } from '../sharding/sharding.ts'
@@ -104,6 +105,8 @@ export interface Job<Input = never, Result = unknown>
   readonly shardBy?: ShardKeyFunction | undefined
   /** Set if it runs a step of this saga. Its name is then `SAGA/STEP` or `SAGA/STEP/compensate`. */
   readonly saga?: string
+  /** Set if it runs the slots of this schedule. Its name is then `@SCHEDULE`. */
+  readonly schedule?: Schedule
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
 }
@@ -190,8 +193,9 @@ export function job<
   return deepFreeze(declared)
 }
 
-/** Returns the name of a job in telemetry, such as `reports#export`, or that of its saga's step. */
-export function jobOperation({ service, name, saga }: Job): string {
+/** Returns the name of a job in telemetry, such as `reports#export`, or that of its saga's step or its schedule. */
+export function jobOperation({ service, name, saga, schedule }: Job): string {
+  if (schedule !== undefined) return scheduleOperation(service, schedule.name)
   return `${service}${saga === undefined ? '#' : ':'}${name}`
 }
 

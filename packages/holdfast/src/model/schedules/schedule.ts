@@ -1,5 +1,5 @@
 /**
- * A schedule declares a handler that runs at the times given by a cron expression.
+ * A schedule declares a job that is enqueued at the times of a cron expression.
  */
 import { CronSlots, type Duration, durationMs } from '../../base/time/index.ts'
 import type { Contract } from '../contract.ts'
@@ -11,10 +11,12 @@ import {
   type TransactionContext,
 } from '../handler.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from '../options.ts'
+import type { RetryPolicy } from '../retry-policy.ts'
 import { findCallerLocation } from '../source-location.ts'
+import { type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
 
 /** When a schedule runs, and what happens to the slots that it misses. */
-export interface ScheduleOptions {
+export interface ScheduleOptions extends Pick<QueueOptions, 'retry'> {
   /**
    * Five fields (minute, hour, day of the month, month, day of the week), six fields with the
    * second first, or a name such as `@daily`. Each matching time is a slot.
@@ -28,10 +30,11 @@ export interface ScheduleOptions {
    */
   readonly timeZone?: string
   /**
-   * What happens to slots that pass during an outage, a long run or a failing run.
+   * What happens to slots that pass during an outage, a pause or a long run.
    *
    * - `'latest'` runs only the most recent one.
-   * - `'all'` runs each in order, up to `maxCatchUp`. A failing slot blocks the later ones.
+   * - `'all'` runs each in order, up to `maxCatchUp`. Later slots wait for the retries of a failing
+   *   one. With the other two values, the next slot replaces it.
    * - `'skip'` runs the most recent one only if it is at most a minute old.
    *
    * @defaultValue 'latest'
@@ -44,8 +47,7 @@ export interface ScheduleOptions {
    */
   readonly maxCatchUp?: number
   /**
-   * The time limit of one attempt, including its prepare phase, at most one hour. If an instance
-   * crashes during a run, another one takes over after this time.
+   * The time limit of the prepare phase, and that of the transaction, at most one hour.
    *
    * @defaultValue '30s'
    */
@@ -73,6 +75,7 @@ export interface Schedule<C extends Contract = Contract, Tx = unknown> {
   /** The number of due slots that are kept. It is 1 unless `missed` is `'all'`. */
   readonly maxCatchUp: number
   readonly timeoutMs: number
+  readonly retry: RetryPolicy
   readonly handler: Handler<never, never, void>
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
@@ -89,7 +92,7 @@ const TIMEOUT_MS_MAX = 3_600_000
 
 /**
  * Declares a handler that runs on a cron schedule, by the database's clock. Each slot commits at
- * most once across all instances, in order. A failed run is retried with backoff. In a prepare
+ * most once across all instances, in order. It runs as a job named `@NAME`. In a prepare
  * phase, generated idempotency keys are the same in every attempt of a slot.
  *
  * @example
@@ -112,7 +115,14 @@ export function schedule<C extends Contract, Tx>(
       'the name must start with a letter and have at most 63 letters, digits, hyphens or underscores',
     )
   }
-  assertKnownOptions(where, options, ['cron', 'timeZone', 'missed', 'maxCatchUp', 'timeout'])
+  assertKnownOptions(where, options, [
+    'cron',
+    'timeZone',
+    'missed',
+    'maxCatchUp',
+    'timeout',
+    'retry',
+  ])
   const { cron, timeZone = 'UTC', missed = 'latest', timeout = '30s' } = options
   assertOneOf(where, 'missed', missed, ['latest', 'all', 'skip'])
   const timeoutMs = durationMs(timeout)
@@ -127,6 +137,7 @@ export function schedule<C extends Contract, Tx>(
     missed,
     maxCatchUp: resolveCatchUp(where, options),
     timeoutMs,
+    retry: resolveQueueOptions(where, options).retry,
     handler: toHandler(definition),
     location: findCallerLocation(),
   }

@@ -56,7 +56,9 @@ function findMissing(service: EntryPoints): readonly string[] {
       .filter((each) => typeof each.shardBy !== 'function')
       .map(({ event }) => `the subscription to '${event.contract}.${event.name}' needs shardBy`),
     ...service.jobs
-      .filter((each) => each.saga === undefined && typeof each.shardBy !== 'function')
+      .filter(
+        (each) => (each.saga ?? each.schedule) === undefined && typeof each.shardBy !== 'function',
+      )
       .map(({ name }) => `job '${name}' needs shardBy`),
     ...sagas
       .filter((each) => typeof each.shardBy !== 'function')

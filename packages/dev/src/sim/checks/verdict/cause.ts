@@ -22,7 +22,7 @@ const WRONG_REQUEST: ReadonlySet<Code> = new Set([
 /** The faults that can make a client receive a response that the service did not send. */
 const ALTERS_RESPONSE: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
 
-/** The words with which a projection or a schedule reports that crashes have parked it. */
+/** The words with which a projection reports that crashes have parked it. */
 export const PARKED_TEXT = 'parked for an hour, because'
 
 /** What the decision needs to know about the run. */
@@ -56,7 +56,7 @@ export function isEnvironmental(chain: readonly unknown[], run: RunState): boole
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
 }
 
-/** True for a projection or a schedule that crashes have parked. */
+/** True for a projection that crashes have parked. */
 export function isParked(error: unknown): boolean {
   return isHoldfastError(error) && error.detail.includes(PARKED_TEXT)
 }

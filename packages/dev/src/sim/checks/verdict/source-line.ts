@@ -8,7 +8,6 @@ import {
   jobOperation,
   leaderOperation,
   projectionOperation,
-  scheduleOperation,
   type System,
   findUserLocation,
 } from 'holdfast/internal'
@@ -34,11 +33,10 @@ export function findSourceLine(
 
 function indexHandlers({ services }: System): ReadonlyMap<string, object> {
   return new Map<string, object>(
-    services.flatMap(({ name, handlers, subscriptions, schedules, leaders, projections, jobs }) => [
+    services.flatMap(({ name, handlers, subscriptions, leaders, projections, jobs }) => [
       ...jobs.map((each) => [jobOperation(each), each.run] as const),
       ...projections.map((each) => [projectionOperation(name, each), each.apply] as const),
       ...leaders.map((each) => [leaderOperation(name, each.name), each.handler.run] as const),
-      ...schedules.map((each) => [scheduleOperation(name, each.name), each.handler.run] as const),
       ...Object.entries(handlers).map(([key, { run }]) => [`${name}.${key}`, run] as const),
       ...subscriptions.map(
         ({ event, handler }) => [`${name}<${event.contract}.${event.name}`, handler.run] as const,

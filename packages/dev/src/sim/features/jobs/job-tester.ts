@@ -87,7 +87,10 @@ export class JobTester implements SimulatedFeature {
 
   constructor(options: JobTesterOptions) {
     this.#options = options
-    this.#declared = options.system.services.flatMap(({ jobs }) => jobs)
+    // A schedule has one transaction, which the ordinary faults cover, and no handler can cancel it.
+    this.#declared = options.system.services
+      .flatMap(({ jobs }) => jobs)
+      .filter(({ schedule }) => schedule === undefined)
   }
 
   get coverage(): readonly JobCommitCoverage[] {

@@ -82,7 +82,6 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'move',
   'quota',
   'reconciliation',
-  'schedule',
   'shard',
   'shard_isolation',
   'shard_load',

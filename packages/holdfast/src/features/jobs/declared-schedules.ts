@@ -1,0 +1,103 @@
+/**
+ * Gives each declared schedule its job's function and its row of `hf.job_schedule`.
+ *
+ * Invariants:
+ *   D1. One expression and zone are in effect at a time. An instance that declares others challenges
+ *       them, and replaces them only if no instance that declares them responds (ADR 0039).
+ *   D2. Nothing is written while all instances agree.
+ */
+import {
+  atMs,
+  type Database,
+  epochMs,
+  queryByIndex,
+  SERVICE_BUCKET,
+  sqlTag,
+} from '../../db/index.ts'
+import { copyForAttempt } from '../../execution/index.ts'
+import { type Job, slotsOf } from '../../model/index.ts'
+import type { AnyJobContext } from './attempt.ts'
+
+/** A challenge is cleared at this age and not sooner, which limits the writes during a deploy. */
+const CONFIRM_AFTER_MS = 3_000
+
+/** A challenge that reaches this age shows that no instance declares the stored expression. */
+const REPLACE_AFTER_MS = 15_000
+
+/** Makes the job of a schedule run its prepare phase, and complete with its transaction. */
+export function implementSchedule(job: Job): Job {
+  if (job.schedule === undefined) return job
+  const { handler, timeoutMs } = job.schedule
+  // The casts are safe because the handler was declared for this contract and database.
+  const run = async (context: AnyJobContext): Promise<unknown> => {
+    const prepared = await handler.prepare?.(context as never)
+    const work = async (scope: object): Promise<void> => {
+      await handler.run({
+        ...scope,
+        slot: context.slot,
+        prepared: copyForAttempt(prepared),
+      } as never)
+    }
+    return context.complete(work, { timeout: `${timeoutMs}ms` })
+  }
+  return { ...job, run }
+}
+
+/** A declared schedule whose row is missing, is challenged or has another expression. */
+interface Unsettled {
+  readonly name: string
+  readonly cron: string
+  readonly timeZone: string
+  /** Null if the row is missing. */
+  readonly isInEffect: boolean | null
+  readonly challengedMs: number | null
+  readonly nowMs: number
+}
+
+const IS_IN_EFFECT = '(stored.cron, time_zone) = (given.cron, "timeZone")'
+
+/** Returns the query for each `Unsettled` schedule of these jobs. */
+export function selectUnsettled(jobs: readonly Job[], bind: (value: unknown) => string): string {
+  const given = jobs.flatMap(({ name, schedule }) =>
+    schedule ? { name, cron: schedule.cron, timeZone: schedule.timeZone } : [],
+  )
+  return `
+    select given.*, ${IS_IN_EFFECT} as "isInEffect", ${epochMs('challenged_at')} as "challengedMs", ${epochMs('now()')} as "nowMs"
+    from json_to_recordset(${bind(JSON.stringify(given))}::text::json) as given(name text, cron text, "timeZone" text)
+      left join lateral (select * from hf.job_schedule where name = given.name limit 1) as stored on true
+    where challenged_at is not null or (${IS_IN_EFFECT}) is not true`
+}
+
+const SET_CHALLENGE = `update hf.job_schedule set challenged_at = ${atMs('$2')} where name = $1`
+
+const KEPT_OR_NEW_SLOT =
+  'case when stored.slot_at <= now() then stored.slot_at else excluded.slot_at end'
+
+// It replaces a row only if its challenge is still the one that was read.
+const UPSERT = `
+  insert into hf.job_schedule as stored (name, tenant, id, cron, time_zone, slot_at, next_at, bucket)
+  values ($1, '', '', $2, $3, ${atMs('$4')}, ${atMs('$4')}, ${SERVICE_BUCKET})
+  on conflict (name, tenant, id, bucket) do update set cron = $2, time_zone = $3, challenged_at = null,
+    slot_at = ${KEPT_OR_NEW_SLOT}, next_at = ${KEPT_OR_NEW_SLOT}
+  where ${epochMs('stored.challenged_at')} = $5::float8 or $6::boolean`
+
+/** Takes the next step toward storing the declared schedules. Returns true if none was needed. */
+export async function storeDeclared(database: Database, jobs: readonly Job[]): Promise<boolean> {
+  if (jobs.every(({ schedule }) => schedule === undefined)) return true
+  const params: unknown[] = []
+  const text = `${selectUnsettled(jobs, (value) => `$${params.push(value)}`)} ${sqlTag('job-poll')}`
+  const { rows } = await queryByIndex<Unsettled>(database, { text, params, isPlannedOnce: true })
+  for (const row of rows) {
+    const { name, cron, timeZone, isInEffect, challengedMs, nowMs } = row
+    // The age is also negative after the clock has jumped back.
+    const ageMs = nowMs - (challengedMs ?? Infinity)
+    if (isInEffect === true) {
+      if (Math.abs(ageMs) >= CONFIRM_AFTER_MS) await database.query(SET_CHALLENGE, [name, null])
+    } else if (isInEffect === null || database.exclusive || ageMs >= REPLACE_AFTER_MS) {
+      // The new expression applies from the challenge, so that the wait loses none of its slots.
+      const slotMs = slotsOf(row).nextAfter(challengedMs ?? nowMs)
+      await database.query(UPSERT, [name, cron, timeZone, slotMs, challengedMs, database.exclusive])
+    } else if (ageMs < 0) await database.query(SET_CHALLENGE, [name, nowMs])
+  }
+  return rows.length === 0
+}

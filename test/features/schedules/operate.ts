@@ -1,0 +1,39 @@
+/**
+ * Runs the operator actions on schedules and overrides in the first instance of a rig.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import {
+  SCHEDULE_OPERATIONS,
+  type ScheduleResults,
+} from '../../../packages/holdfast/src/features/jobs/schedule-operations.ts'
+import {
+  type AdminOperations,
+  Parameters,
+  serviceContextOf,
+} from '../../../packages/holdfast/src/host/index.ts'
+import {
+  OVERRIDE_OPERATIONS,
+  type OverrideResults,
+} from '../../../packages/holdfast/src/host/overrides/operations.ts'
+import type { JobRig } from '../jobs/rig.ts'
+
+type Results = ScheduleResults & OverrideResults
+
+const OPERATIONS: AdminOperations<Results> = { ...SCHEDULE_OPERATIONS, ...OVERRIDE_OPERATIONS }
+
+/** Runs one action. */
+export async function operate<Name extends keyof Results>(
+  rig: JobRig,
+  name: Name,
+  given: Record<string, unknown> = {},
+): Promise<Results[Name]> {
+  const operation = OPERATIONS[name]
+  return operation.run({
+    ...serviceContextOf(rig.hosts[0] ?? assert.fail()),
+    databases: [rig.db],
+    parameters: new Parameters(given, operation.parameters),
+    operator: { actor: 'ann', reason: 'a test', entryId: randomUUID() },
+    canReadPayloads: true,
+  })
+}
