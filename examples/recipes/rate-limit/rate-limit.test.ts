@@ -23,3 +23,24 @@ test("one customer's burst is spread out, and does not delay another", async () 
   await app.advance('25s')
   assert.deepEqual(await delivered(), [12, 1])
 })
+
+test('an endpoint that is down gets one request a minute, and then its backlog at its own rate', async () => {
+  let [posts, isDown] = [0, true]
+  const post = async () => {
+    posts += 1
+    if (isDown) throw new Error('connection refused')
+    return {}
+  }
+  await using app = await startTestSystem(recipe, {
+    overrides: [override(endpoints, () => ({ post }))],
+    allow: { errors: [{ operation: 'webhooks#deliver', error: /connection refused/ }] },
+  })
+  for (let n = 0; n < 30; n += 1) await app.client(webhooks).publish({ customer: 'a', body: '' })
+
+  await app.advance('150s')
+  assert.equal(posts, 5 + 2)
+  await app.client(webhooks).setLimit({ customer: 'a', perMinute: 20 })
+  isDown = false
+  await app.advance('1m')
+  assert.equal((await app.sql('webhooks')`select from deliveries`).length, 20)
+})

@@ -1,12 +1,17 @@
 /**
- * Webhooks with a rate limit for each customer, which also honor `Retry-After`.
+ * Webhooks with a rate limit and a circuit breaker for each customer, which also honor `Retry-After`.
  */
 import { command, contract, dependency, job, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Webhook = z.object({ customer: z.string(), body: z.string() })
 
-export const webhooks = contract('webhooks', { publish: command({ input: Webhook }) })
+export const webhooks = contract('webhooks', {
+  publish: command({ input: Webhook }),
+  setLimit: command({
+    input: z.object({ customer: z.string(), perMinute: z.int().min(1).max(1_000) }),
+  }),
+})
 
 export const endpoints = dependency('endpoints', () => ({
   post: async (_webhook: z.infer<typeof Webhook>): Promise<{ retryAfterSeconds?: number }> => ({}),
@@ -19,6 +24,9 @@ const deliver = job(webhooks, database, {
   input: Webhook,
   key: ({ customer }) => customer,
   rate: { maxPerKey: 5, per: '10s' },
+  breaker: { failures: 5, cooldown: '1m' },
+  retry: ['5s', '5m', '30m', '2h', '12h'],
+  onFailed: ({ tx, id, error }) => tx.defer('insert into undelivered values ($1, $2)', [id, error]),
   async run({ id, input, use, retryAfter, complete }) {
     const { retryAfterSeconds } = await use(endpoints).post(input)
     if (retryAfterSeconds !== undefined) return retryAfter(`${retryAfterSeconds}s`)
@@ -31,7 +39,11 @@ const deliver = job(webhooks, database, {
 const webhooksService = service(webhooks, database, {
   dependencies: [endpoints],
   jobs: [deliver],
-  handlers: { publish: async ({ jobs, input }) => void (await jobs.enqueue(deliver, input)) },
+  handlers: {
+    publish: async ({ jobs, input }) => void (await jobs.enqueue(deliver, input)),
+    setLimit: ({ jobs, input }) =>
+      jobs.setRate(deliver, input.customer, { max: input.perMinute, per: '1m' }),
+  },
 })
 
 export const recipe = system('rate-limit', { services: [webhooksService] })
