@@ -45,6 +45,7 @@ test(
     const paused = start('paused')
     await once(paused.stdout, 'data')
     paused.kill('SIGSTOP')
+    await expireLeases()
     const other = start('other')
     await waitForRuns('other', 3)
     paused.kill('SIGCONT')
