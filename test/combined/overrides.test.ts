@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { listOverrideTargets } from 'holdfast/internal'
+import { FEATURES, listOverrideTargets } from 'holdfast/internal'
 import { simulate } from 'holdfast-dev/sim'
 import { byLevel } from '../support/level.ts'
 import { assertProtected } from '../support/seeds.ts'
@@ -25,7 +25,7 @@ test('random overrides during faults lose and repeat nothing', async () => {
     ...byLevel({ push: { faults, faultDuration: '10s' } as const, full: {} }),
     async workload(w) {
       const overrides = combined.services
-        .flatMap(listOverrideTargets)
+        .flatMap((each) => listOverrideTargets(each, FEATURES))
         .map(async ({ name, declared, filters }) => {
           if (w.random.float() < 0.5) return
           const ofCalls = declared.deadlineMs === undefined ? [] : [{ deadline: '3ms' } as const]

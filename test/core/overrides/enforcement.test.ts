@@ -148,3 +148,8 @@ test("on a broker, one user's lower concurrency does not delay another's events"
   })
   assert.deepEqual(violations, [])
 })
+
+test('a job can be paused for a user without a tenant, in a service without tenancy', async () => {
+  const runsOf = await runUnder([JOB], { pause: true, tenant: 'ann' })
+  assert.deepEqual(idsOf(runsOf('job')), [1, 3, 5, 7])
+})

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, edge, job, query, saga, service, sql, system } from 'holdfast'
+import { FEATURES } from 'holdfast/internal'
 import { buildMap } from 'holdfast-dev/map'
 import { z } from 'zod'
 import { renderSagaText } from '../../../packages/dev/src/map/render/background-text.ts'
@@ -100,7 +101,11 @@ for (const engine of engines) {
       'started',
     ])
     await eventually(async () => {
-      const gauges = readGauges(studio, await Promise.all(rig.hosts.map((host) => host.inspect())))
+      const gauges = readGauges(
+        studio,
+        await Promise.all(rig.hosts.map((host) => host.inspect())),
+        FEATURES,
+      )
       return gauges.some(
         ({ metric, labels, value }) =>
           metric === 'jobs' && labels.state === 'failed' && value === 1,

@@ -6,6 +6,7 @@ import {
   describeExposure,
   describeLimits,
   describeSelector,
+  FEATURES,
   listOverrideTargets,
   type ServiceSnapshot,
 } from 'holdfast/internal'
@@ -50,7 +51,7 @@ export function listTargets(system: System): OverrideTarget[] {
 
 function buildTargets(system: System): OverrideTarget[] {
   return system.services
-    .flatMap((service) => listOverrideTargets(service))
+    .flatMap((service) => listOverrideTargets(service, FEATURES))
     .map(
       ({
         service,

@@ -3,38 +3,18 @@
  */
 import type { CoreResults } from '../host/admin/index.ts'
 import type { Feature } from '../host/index.ts'
-import {
-  followersFeature,
-  type ProjectionResults,
-  projectionsFeature,
-  type StreamResults,
-  streamsFeature,
-} from './event-sourcing/index.ts'
-import { type JobResults, type JobScheduleResults, jobsFeature } from './jobs/index.ts'
-import { kafkaFeature, type KafkaResults } from './kafka/index.ts'
-import { type LeaderResults, leadersFeature } from './leaders/index.ts'
-import { type ReconciliationResults, reconciliationFeature } from './reconciliation/index.ts'
-import { replicasFeature } from './replicas/index.ts'
-import { type SagaResults, sagasFeature } from './sagas/index.ts'
-import { type ScheduleResults, schedulesFeature } from './schedules/index.ts'
-import { serverSentEventsFeature } from './server-sent-events/index.ts'
+import { BASE_FEATURES } from './registry/base-features.ts'
+import type { ProjectionResults, StreamResults } from './event-sourcing/index.ts'
+import type { JobResults, JobScheduleResults } from './jobs/index.ts'
+import type { KafkaResults } from './kafka/index.ts'
+import type { LeaderResults } from './leaders/index.ts'
+import type { ReconciliationResults } from './reconciliation/index.ts'
+import type { SagaResults } from './sagas/index.ts'
+import type { ScheduleResults } from './schedules/index.ts'
 import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
-/** Migrations, checks, hooks and workers run in this order. A feature follows those that it uses. */
-export const FEATURES: readonly Feature[] = [
-  jobsFeature,
-  sagasFeature,
-  streamsFeature,
-  projectionsFeature,
-  schedulesFeature,
-  leadersFeature,
-  reconciliationFeature,
-  followersFeature,
-  serverSentEventsFeature,
-  replicasFeature,
-  kafkaFeature,
-  shardingFeature,
-]
+/** Migrations, checks, hooks and workers run in this order. */
+export const FEATURES: readonly Feature[] = [...BASE_FEATURES, shardingFeature]
 
 /** The result of each operator action, by its name. */
 export type OperationResults = CoreResults &

@@ -11,7 +11,8 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Service } from '../model/index.ts'
 import type { AdminOperation } from './operation.ts'
 import type { HostOptions } from './host-options.ts'
-import type { DatabaseSnapshot } from './metrics/index.ts'
+import type { DatabaseSnapshot, GaugeReader } from './metrics/index.ts'
+import type { Target } from './overrides/targets.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
 
 /** An optional part of Holdfast, such as sagas or schedules. */
@@ -28,6 +29,12 @@ export interface Feature {
    * Every table needs a primary key, by which a partial restore is recognized.
    */
   readonly migrations: readonly Migration[]
+  /** The tables with `BUCKET_COLUMN`, without their schema. Their rows move with their buckets. */
+  readonly bucketTables?: readonly string[]
+  /** Its other tables, which a move does not copy. */
+  readonly shardTables?: readonly string[]
+  /** The triggers that may stay enabled while a move inserts and deletes rows. */
+  readonly moveSafeTriggers?: readonly string[]
   /**
    * True if a service that does not use the feature starts its worker, without `verify`, once another
    * release has created its tables. @defaultValue the worker starts with the next instance
@@ -41,6 +48,8 @@ export interface Feature {
   readonly heartbeat?: Heartbeat
   /** Its operator actions by name, such as `sagas.retry` (`admin/registry.ts`). */
   readonly operations?: Readonly<Record<string, AdminOperation>>
+  overrideTargets?(service: Service): readonly Target[]
+  readonly gauges?: GaugeReader
   /** Called once for each database of every service. It must do no I/O. */
   attach?(context: ServiceContext): FeatureInstance
   /** Returns the databases of a service, if this feature spreads it over several. */

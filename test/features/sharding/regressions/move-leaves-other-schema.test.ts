@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { globSync, readFileSync } from 'node:fs'
+import { FEATURES } from 'holdfast/internal'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { FRAMEWORK_TABLES } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { engines } from '../../../support/databases.ts'
@@ -18,7 +19,11 @@ test('every table of Holdfast is classified', () => {
   )
     .filter((path) => !path.endsWith('.test.ts'))
     .map((path) => readFileSync(path, 'utf8'))
-  const created = sources
+  // The work queue computes the names of its tables.
+  const created = [
+    ...sources,
+    ...FEATURES.flatMap(({ migrations }) => migrations.map(({ sql }) => sql)),
+  ]
     .join()
     .matchAll(/create (?:unlogged )?table (?:if not exists )?hf\.(\w+)/g)
 

@@ -9,6 +9,7 @@ import { describe, test } from 'node:test'
 import { outbox, serve } from 'holdfast/node'
 import { diagnose } from '../../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
+import { FEATURES } from 'holdfast/internal'
 import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
 import { runCli } from '../../../support/command-line.ts'
@@ -67,7 +68,7 @@ describe('operating a sharded service', () => {
     await linkTemplate(directory.path)
     const running = await serve(shop, { environment: { PORT: '0', HOLDFAST_DIR: directory.path } })
     try {
-      const gauges = readGauges(shop, await running.inspect()).filter(
+      const gauges = readGauges(shop, await running.inspect(), FEATURES).filter(
         ({ metric }) => metric === 'shardUp',
       )
       assert.deepEqual(

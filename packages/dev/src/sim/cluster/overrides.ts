@@ -5,6 +5,7 @@ import { type Duration, isHoldfastError, type System } from 'holdfast'
 import {
   assert,
   durationMs,
+  FEATURES,
   openDatabase,
   registerOperations,
   runOperation,
@@ -44,7 +45,7 @@ export function createOverrider(
       .filter(({ name }) => name.split('/')[0] === service.name)
       .map((server) => openDatabase(createConnectionPool(server, client), world))
     const [database] = databases
-    const operation = registerOperations([]).get('overrides.set')
+    const operation = registerOperations(FEATURES).get('overrides.set')
     assert(database !== undefined && operation !== undefined, 'a service has a database')
     const parameters = { ...options, target, yes: true, actor: 'workload', reason: 'simulation' }
     for (let attempt = 1; ; attempt += 1) {

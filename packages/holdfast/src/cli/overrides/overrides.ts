@@ -3,6 +3,7 @@
  */
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
+import { FEATURES } from '../../features/index.ts'
 import { listOverrideTargets, type OverrideTarget, serviceOfTarget } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
@@ -34,7 +35,7 @@ export async function printOverridesOf(
   only?: { readonly service: Service; readonly name: string },
 ): Promise<void> {
   for (const service of only === undefined ? localServices(system) : [only.service]) {
-    const names = listOverrideTargets(service)
+    const names = listOverrideTargets(service, FEATURES)
       .filter((each) => each.kind === kind)
       .map(({ name }) => name)
       .filter((name) => only === undefined || name.slice(service.name.length + 1) === only.name)
@@ -50,7 +51,7 @@ export async function printOverridesOf(
 /** Prints what can be overridden. It needs no database. */
 export async function runTargets(folder: string, { json }: Options): Promise<void> {
   const system = await loadSystem(folder)
-  const targets = system.services.flatMap((service) => listOverrideTargets(service))
+  const targets = system.services.flatMap((service) => listOverrideTargets(service, FEATURES))
   if (json) return printJson({ targets })
   const width = Math.max(...targets.map(({ name }) => name.length)) + 2
   for (const each of targets.toSorted((one, other) => (one.name < other.name ? -1 : 1)))

@@ -3,6 +3,7 @@
  */
 import type { Feature } from '../../host/index.ts'
 import type { ServiceHooks } from '../../execution/context/index.ts'
+import { projectionLabel } from '../../model/index.ts'
 import { createBackfillWorker, FOLLOWER_HOOKS, FOLLOWER_MIGRATIONS } from './followers/index.ts'
 import { measureFollowers, measureStreams } from './measure.ts'
 import {
@@ -53,6 +54,11 @@ export const streamsFeature: Feature = {
   name: 'streams',
   isUsedBy: ({ service }) => service.streams.length > 0,
   migrations: STREAM_MIGRATIONS,
+  bucketTables: ['stream', 'stream_event', 'stream_snapshot'],
+  gauges({ database }, report) {
+    for (const { stream, longest } of database?.streams ?? [])
+      report('streamLength', longest, { stream })
+  },
   operations: STREAM_OPERATIONS,
   attach: ({ service, database }) => ({
     hooks: STREAM_HOOKS,
@@ -66,6 +72,17 @@ export const projectionsFeature: Feature = {
   isUsedBy: ({ service }) => service.projections.length > 0,
   requires: [streamsFeature],
   migrations: PROJECTION_MIGRATIONS,
+  bucketTables: ['projection_position'],
+  shardTables: ['projection'],
+  gauges({ database }, report) {
+    for (const each of database?.projections ?? []) {
+      if (each.status === 'undeclared') continue
+      const labels = { projection: projectionLabel(each) }
+      report('projectionLag', each.lagMs / 1_000, labels)
+      report('projectionProgress', each.progress, labels)
+      report('projectionFailing', Number(each.status === 'failing'), labels)
+    }
+  },
   dueWork: PROJECTION_DUE_WORK,
   operations: PROJECTION_OPERATIONS,
   attach(context) {
@@ -88,6 +105,12 @@ export const followersFeature: Feature = {
   name: 'followers',
   isUsedBy: ({ service }) => service.followers.length > 0,
   migrations: FOLLOWER_MIGRATIONS,
+  // A sharded service has no followers, so these remain from before it was sharded.
+  shardTables: ['follower', 'follower_position'],
+  gauges({ database }, report) {
+    for (const { follower, isComplete } of database?.followers ?? [])
+      report('backfilled', Number(isComplete), { follower })
+  },
   dueWork: FOLLOWER_DUE_WORK,
   attach: ({ service, database }) =>
     service.followers.length === 0

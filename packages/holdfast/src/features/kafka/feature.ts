@@ -35,6 +35,13 @@ export const kafkaFeature: Feature = {
   name: 'kafka',
   isUsedBy: ({ usesKafka }) => usesKafka === true,
   migrations: KAFKA_MIGRATIONS,
+  shardTables: ['kafka_position', 'kafka_topic'],
+  gauges({ database }, report) {
+    for (const { edge, topic, lag, stoppedPartitions } of database?.topics ?? []) {
+      report('kafkaLag', lag, { edge, topic })
+      report('kafkaStopped', stoppedPartitions, { edge, topic })
+    }
+  },
   operations: OPERATIONS,
   attach: (context) => ({
     afterMigrations: async () => assertNotRenamed(context),

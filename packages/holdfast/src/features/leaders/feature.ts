@@ -11,6 +11,7 @@ export const leadersFeature: Feature = {
   name: 'leaders',
   isUsedBy: ({ service }) => service.leaders.length > 0,
   migrations: LEADER_MIGRATIONS,
+  shardTables: ['leader', 'token_epoch'],
   operations: LEADER_OPERATIONS,
   // The next election then begins a new epoch (`token-epoch.ts`).
   afterRestoreSql: `update hf.token_epoch set identity = ''`,

@@ -14,6 +14,15 @@ export const reconciliationFeature: Feature = {
   isUsedBy: ({ service }) => service.leaders.some((each) => each.reconciliation !== undefined),
   requires: [leadersFeature],
   migrations: RECONCILIATION_MIGRATIONS,
+  shardTables: ['difference', 'reconciliation'],
+  gauges({ database }, report) {
+    for (const { name: reconciliation, ageMs, ...counts } of database?.reconciliations ?? []) {
+      if (ageMs === null) continue
+      report('reconciliationAge', ageMs / 1_000, { reconciliation })
+      for (const state of ['repaired', 'unrepaired'] as const)
+        report('drift', counts[state], { reconciliation, state })
+    }
+  },
   operations: RECONCILIATION_OPERATIONS,
   attach: ({ service, database }) => ({
     createServiceWorker(context, calls) {

@@ -15,6 +15,13 @@ export const replicasFeature: Feature = {
     hasReplicas ||
     freshnessesOf(service.contract).some((each) => each !== 'primary' && each !== 'linearizable'),
   migrations: REPLICA_MIGRATIONS,
+  shardTables: ['heartbeat'],
+  gauges(snapshot, report) {
+    for (const { name: replica, state, lagMs } of snapshot.replicas ?? []) {
+      report('replicaUp', Number(state === 'ready'), { replica })
+      if (lagMs !== undefined) report('replicaLag', lagMs / 1_000, { replica })
+    }
+  },
   openReplicas({ service, world, connections, replicas }, onTelemetry) {
     if (replicas === undefined || replicas.size === 0) return undefined
     const router = new ReplicaSet({ service, world, connections, replicas, onTelemetry })

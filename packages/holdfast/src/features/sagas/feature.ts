@@ -18,6 +18,21 @@ export const sagasFeature: Feature = {
   name: 'sagas',
   isUsedBy: ({ service }) => service.sagas.length > 0,
   migrations: SAGA_MIGRATIONS,
+  bucketTables: ['saga', 'saga_step'],
+  shardTables: ['saga_control', 'saga_definition'],
+  moveSafeTriggers: ['saga_ended'],
+  overrideTargets: ({ name: service, sagas }) =>
+    sagas.map((saga) => ({
+      name: `${service}:${saga.name}`,
+      kind: 'saga',
+      declared: { concurrency: saga.concurrency.max ?? Infinity, rate: Infinity },
+      filters: [],
+      effect: 'Running steps finish. The sagas then wait, but their timeouts keep running.',
+    })),
+  gauges({ database }, report) {
+    for (const { saga, ...counts } of database?.sagas ?? [])
+      for (const [state, count] of Object.entries(counts)) report('sagas', count, { saga, state })
+  },
   startsWhenInstalled: true,
   dueWork: SAGA_DUE_WORK,
   heartbeat: SAGA_HEARTBEAT,

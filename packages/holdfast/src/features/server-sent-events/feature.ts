@@ -26,6 +26,7 @@ export const serverSentEventsFeature: Feature = {
   name: 'push',
   isUsedBy: ({ service }) => eventRoutesOf(service).length > 0,
   migrations: PUSH_MIGRATIONS,
+  bucketTables: ['pushed_event'],
   attach(host) {
     const routes = eventRoutesOf(host.service)
     if (routes.length === 0) return {}

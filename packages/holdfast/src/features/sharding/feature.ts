@@ -14,6 +14,18 @@ export const shardingFeature: Feature = {
   isUsedBy: ({ service }) => service.db.sharding !== undefined,
   requires: MOVED_FEATURES,
   migrations: SHARDING_MIGRATIONS,
+  gauges({ shards = [] }, report) {
+    const directory = shards[0]?.database?.directory
+    const buckets = new Map(Object.entries(directory?.buckets ?? {}))
+    for (const { name: shard, load, database } of shards) {
+      report('shardUp', Number(database !== undefined), { shard })
+      report('shardRate', load.operationsPerSecond, { shard })
+      report('shardConcurrency', load.concurrency, { shard })
+      if (directory !== undefined) report('shardBuckets', buckets.get(shard) ?? 0, { shard })
+    }
+    for (const [state, count] of Object.entries(directory?.moves ?? {}))
+      report('shardMoves', count, { state })
+  },
   operations: SHARD_OPERATIONS,
   openDatabases(options, createHost) {
     const { sharding } = options.service.db

@@ -21,16 +21,15 @@ import {
   read,
 } from '../operation.ts'
 import { Parameters } from '../parameters.ts'
-import { OVERRIDE_OPERATIONS, type OverrideResults } from '../overrides/operations.ts'
+import { overrideOperations, type OverrideResults } from '../overrides/operations.ts'
 
 /** The result of each operation of the core. */
 export interface CoreResults extends DeadLetterResults, OverrideResults {
   'audit.list': readonly AuditEntry[]
 }
 
-const CORE_OPERATIONS: AdminOperations<CoreResults> = {
+const CORE_OPERATIONS: AdminOperations<Omit<CoreResults, keyof OverrideResults>> = {
   ...DEAD_LETTER_OPERATIONS,
-  ...OVERRIDE_OPERATIONS,
   'audit.list': read(['sinceMs'], async ({ databases, parameters }) =>
     readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
   ),
@@ -53,6 +52,7 @@ export function registerOperations(
     }
   }
   add(CORE_OPERATIONS)
+  add(overrideOperations(features))
   for (const feature of features) add(feature.operations, feature)
   return registry
 }

@@ -27,7 +27,7 @@ export {
   prometheusName,
   toAttributes,
 } from './definitions.ts'
-export { type GaugeValue, readGauges } from './gauges.ts'
+export { type GaugeReader, type GaugeValue, readGauges } from './gauges.ts'
 export { MemorySink, type StoredSeries } from './memory-sink.ts'
 export { createRecorder } from './recorder.ts'
 export type { MetricSink } from './series.ts'

@@ -14,6 +14,7 @@ import {
   parseAddressRange,
   selectorKey,
 } from '../../policy/index.ts'
+import type { Feature } from '../feature.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
 import type { Parameters } from '../parameters.ts'
 import {
@@ -49,8 +50,10 @@ const CHANGES_PER_DAY_MAX = 1_000
 
 const SELECTOR = ['target', 'tenant', 'caller']
 
-/** The operations by name. */
-export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
+/** Returns the operations by name. */
+export const overrideOperations = (
+  features: readonly Feature[],
+): AdminOperations<OverrideResults> => ({
   'overrides.list': read(['sinceMs'], async (call) => {
     const sinceMs = call.parameters.number('sinceMs', 0, 1e14)
     const { changes, nowMs, databases } = await readState(call, sinceMs)
@@ -60,15 +63,15 @@ export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
   }),
   'overrides.set': change(
     [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
-    set,
+    (call) => set(call, features),
   ),
   'overrides.clear': change(SELECTOR, clear),
-}
+})
 
-async function set(call: OperationCall): Promise<OverrideChange> {
+async function set(call: OperationCall, features: readonly Feature[]): Promise<OverrideChange> {
   const { parameters, operator } = call
   const selector = readSelector(parameters)
-  const target = findTarget(call, selector)
+  const target = findTarget(call, selector, features)
   const limits = readLimits(parameters, target)
   const forMs = readDuration(parameters, 'for') ?? 0
   if (forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
@@ -225,14 +228,15 @@ function isAddress(text: string): boolean {
 function findTarget(
   { system, service, parameters }: OperationCall,
   selector: OverrideSelector,
+  features: readonly Feature[],
 ): OverrideTarget {
-  const targets = listOverrideTargets(service)
+  const targets = listOverrideTargets(service, features)
   const target = targets.find(({ name }) => name === selector.target)
   if (target === undefined) {
     // The map and the dead letters name a subscription after its edge.
     const [, producer, consumer, event = ''] = /^(\w+)>(\w+):?(\w+)?$/.exec(selector.target) ?? []
     const meant = system.services
-      .flatMap(listOverrideTargets)
+      .flatMap((each) => listOverrideTargets(each, features))
       .filter(({ name }) => name.startsWith(`${consumer}<${producer}.${event}`))
     const names = (meant.length > 0 ? meant : targets).map(({ name }) => name)
     throw usage(`unknown target '${selector.target}'. Use one of: ${names.join(', ')}`)

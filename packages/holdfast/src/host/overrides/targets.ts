@@ -6,7 +6,6 @@ import {
   type EdgeOperation,
   edgeOperations,
   findExposedCommands,
-  jobOperation,
   type Service,
   type System,
 } from '../../model/index.ts'
@@ -17,7 +16,8 @@ export interface OverrideTarget {
   readonly service: string
   /** Its name in logs and traces. */
   readonly name: string
-  readonly kind: 'requests' | 'calls' | 'subscription' | 'job' | 'saga'
+  /** `requests`, `calls`, `subscription`, or a feature's word for its work. */
+  readonly kind: string
   /** The declared value of each limit that can be lowered, or `Infinity` if there is none. */
   readonly declared: Omit<OverrideLimits, 'pause'>
   readonly filters: readonly ('tenant' | 'caller')[]
@@ -27,19 +27,23 @@ export interface OverrideTarget {
   readonly refusal?: string | undefined
 }
 
-type Target = Omit<OverrideTarget, 'service'>
+/** A target, as the core or a feature lists it. */
+export type Target = Omit<OverrideTarget, 'service'>
 
 const UNLIMITED = { concurrency: Infinity, rate: Infinity }
 
 /** Returns the targets of a service. */
-export function listOverrideTargets(service: Service): readonly OverrideTarget[] {
+export function listOverrideTargets(
+  service: Service,
+  features: readonly { overrideTargets?(service: Service): readonly Target[] }[],
+): readonly OverrideTarget[] {
   const filters: Target['filters'] =
     service.contract['~contract'].principal === undefined ? [] : ['tenant']
   return [
     ...requestTargets(service, filters),
     ...callTargets(service, filters),
     ...subscriptionTargets(service, filters),
-    ...workerTargets(service),
+    ...features.flatMap((each) => each.overrideTargets?.(service) ?? []),
   ].map((each) => Object.assign({ service: service.name }, each))
 }
 
@@ -129,26 +133,4 @@ function subscriptionTargets(service: Service, filters: Target['filters']): Targ
           : undefined,
     }
   })
-}
-
-function workerTargets({ name: service, jobs, sagas, tenancy }: Service): Target[] {
-  return [
-    ...jobs.map((job): Target => ({
-      name: jobOperation(job),
-      kind: 'job',
-      declared: {
-        concurrency: Math.min(job.concurrency.perInstance, job.concurrency.max ?? Infinity),
-        rate: (1_000 * (job.rate?.max ?? Infinity)) / (job.rate?.perMs ?? 1),
-      },
-      filters: tenancy === undefined ? [] : ['tenant'],
-      effect: 'Running jobs continue. The others wait in the queue.',
-    })),
-    ...sagas.map((saga): Target => ({
-      name: `${service}:${saga.name}`,
-      kind: 'saga',
-      declared: { ...UNLIMITED, concurrency: saga.concurrency.max ?? Infinity },
-      filters: [],
-      effect: 'Running steps finish. The sagas then wait, but their timeouts keep running.',
-    })),
-  ]
 }

@@ -241,7 +241,8 @@ const SEQUENCES = `array(
     where adrelid = c.oid and refclassid = 'pg_class'::regclass) as used(id, number) on used.id = seqrelid
   order by used.number)`
 
-// The triggers that wake a parent fire only for updates. A move deletes and inserts rows.
+const SAFE_TRIGGERS = MOVED_FEATURES.flatMap((each) => each.moveSafeTriggers ?? [])
+
 const SELECT_TABLES = `
   select position::int, json_build_object(
     'name', ${nameOf('c.oid')},
@@ -258,7 +259,7 @@ const SELECT_TABLES = `
     'triggers', array(
       select json_build_object('name', tgname, 'firesOnReplica', tgenabled <> 'O') from pg_trigger
       where tgrelid = any(tree.oids) and not tgisinternal and tgenabled <> 'D' and tgparentid = 0
-        and not (c.relnamespace = 'hf'::regnamespace and tgname in ('job_ended', 'saga_ended', 'work_inserted', 'work_updated', 'work_copied')) order by tgname),
+        and not (c.relnamespace = 'hf'::regnamespace and tgname = any('{${SAFE_TRIGGERS.join()}}')) order by tgname),
     'isTable', not exists (select from pg_class where oid = any(tree.oids) and relkind not in ('r', 'p')),
     'usesInheritance', c.relkind = 'r' and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)),
     'isLogged', not exists (select from pg_class where oid = any(tree.oids) and relpersistence <> 'p'),

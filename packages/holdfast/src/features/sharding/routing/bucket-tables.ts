@@ -4,64 +4,41 @@
 import type { Sharding } from '../../../model/index.ts'
 import type { Feature } from '../../../host/index.ts'
 import { projectionsFeature, streamsFeature } from '../../event-sourcing/index.ts'
-import { jobsFeature } from '../../jobs/index.ts'
-import { sagasFeature } from '../../sagas/index.ts'
-import { serverSentEventsFeature } from '../../server-sent-events/index.ts'
+import { BASE_FEATURES } from '../../registry/base-features.ts'
 import { bucketSql } from './bucket.ts'
 
 /**
  * The features that have rows in buckets. Every shard has their tables, so a move covers the same
  * tables whichever release starts it, and whichever features a later one adds.
  */
-export const MOVED_FEATURES: readonly Feature[] = [
-  jobsFeature,
-  sagasFeature,
-  streamsFeature,
-  projectionsFeature,
-  serverSentEventsFeature,
-]
+export const MOVED_FEATURES: readonly Feature[] = BASE_FEATURES.filter((each) => each.bucketTables)
 
 /** The tables whose rows belong to streams, without their schema. */
-export const STREAM_BUCKET_TABLES: readonly string[] = [
-  'stream',
-  'stream_event',
-  'stream_snapshot',
-  'projection_position',
-]
+export const STREAM_BUCKET_TABLES: readonly string[] = [streamsFeature, projectionsFeature].flatMap(
+  (each) => each.bucketTables ?? [],
+)
 
 /** Holdfast's own tables that have a `bucket` column, without their schema. */
 const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'inbox',
   'outbox',
   'cancelable_event',
-  'job',
-  'job_rate',
-  'job_schedule',
-  'job_start',
-  'pushed_event',
-  'saga',
-  'saga_step',
   'audit',
-  ...STREAM_BUCKET_TABLES,
+  ...BASE_FEATURES.flatMap((each) => each.bucketTables ?? []),
 ]
 
 /** All of Holdfast's tables, without their schema. A move refuses a shard that has any other. */
 export const FRAMEWORK_TABLES: readonly string[] = [
   ...FRAMEWORK_BUCKET_TABLES,
+  ...BASE_FEATURES.flatMap((each) => each.shardTables ?? []),
   // The cut-over carries these to the target.
   'accepted_token',
   'idempotency_scope',
   'move_cancelable_event',
   'move_key_binding',
   'move_outbox',
-  'saga_control',
-  'saga_definition',
   'subscription',
   // These describe one database, and each shard keeps its own.
-  'heartbeat',
-  'job_account_turn',
-  'job_breaker',
-  'job_key_turn',
   'lease',
   'migration',
   'migration_progress',
@@ -69,27 +46,17 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'move_part',
   'override',
   'owner',
-  'projection',
   'restore',
   'shard_bucket',
   'shard_identity',
-  'token_epoch',
   // These describe the whole service.
-  'difference',
-  'kafka_position',
-  'kafka_topic',
-  'leader',
   'move',
   'quota',
-  'reconciliation',
   'schedule',
   'shard',
   'shard_isolation',
   'shard_load',
   'shard_route',
-  // A sharded service has no followers, so these remain from before it was sharded.
-  'follower',
-  'follower_position',
 ]
 
 /** A table whose rows belong to buckets. */
