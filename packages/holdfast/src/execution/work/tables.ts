@@ -26,6 +26,7 @@ export const WORK_COLUMNS: string = `
   enqueued_at    timestamptz not null default clock_timestamp(),
   started_at     timestamptz,
   retrying_since timestamptz,
+  setback_at     timestamptz,
   retried_ms     float8 not null default 0,
   retention_ms   float8 not null default 0,
   expires_at     timestamptz,
@@ -67,6 +68,7 @@ comment on column hf.${table}.owner          is 'ID of the claim that holds the 
 comment on column hf.${table}.wake_at        is 'When the item is due, when it became ready, or when its lease expires';
 comment on column hf.${table}.started_at     is 'Start of the latest attempt';
 comment on column hf.${table}.retrying_since is 'First setback since the last progress';
+comment on column hf.${table}.setback_at     is 'Latest setback';
 comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
 comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
 

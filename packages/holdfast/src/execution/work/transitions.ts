@@ -28,9 +28,9 @@ export function setStatusSql(status: string, wakeAt = 'clock_timestamp()'): stri
 export const CANCEL_SQL: string = `is_canceled = true, status = case when status = 'running' then 'running' else 'canceled' end,
   expires_at = case when status <> 'running' then ${inMs('retention_ms')} end`
 
-/** Makes a scheduled, parked or failed item ready, with all of its attempts. One more crash parks it again. */
-export const RETRY_SQL: string = `${setStatusSql(`'ready'`)}, failures = 0, retrying_since = null, retried_ms = 0,
-  crashes = least(crashes, ${CRASHES_PARKED - 1})`
+/** Makes an item ready, with all of its attempts. A ready one keeps its place. One more crash parks it again. */
+export const RETRY_SQL: string = `${setStatusSql(`'ready'`, `case status when 'ready' then wake_at else clock_timestamp() end`)},
+  failures = 0, retrying_since = null, retried_ms = 0, crashes = least(crashes, ${CRASHES_PARKED - 1})`
 
 /** A time that is relative to the database's clock, or absolute. */
 export type DueTime =
@@ -66,6 +66,7 @@ export async function release(
       ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) else ${DUE_AT} end`)},
       crashes = case when $6 = 'ready' then crashes else 0 end,
       retrying_since = coalesce(retrying_since, case when $6 <> 'ready' then now() end),
+      setback_at = case when $6 <> 'ready' then now() else setback_at end,
       retried_ms = coalesce($11::float8 + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)
     where name = $1 and tenant = $2 and id = $3 and owner = $4 returning status`
   const outcome = [status, due?.atMs ?? 0, due?.inMs ?? 0, error, Number(isFailure), retriedMs]

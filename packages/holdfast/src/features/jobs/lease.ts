@@ -48,6 +48,7 @@ const FENCES = {
   ),
   extend:
     fencedSql(`${renewSql('job', `(${LEASE_MS} + $7::float8)`)}, error = coalesce($8, job.error),
+    setback_at = case when $8::text is not null then now() else job.setback_at end,
     retrying_since = coalesce(job.retrying_since, case when $8::text is not null then now() end)`),
 }
 
