@@ -129,7 +129,7 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters, stuck sagas and waiting or parked jobs open a ticket, once for all instances', async () => {
+test('dead letters, stuck sagas and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const stuck = select('sagas', { ...labels, saga: 'review', state: 'stuck' })
@@ -137,6 +137,10 @@ test('dead letters, stuck sagas and waiting or parked jobs open a ticket, once f
   const parked = select('jobs', { ...labels, job: 'index', state: 'parked' })
   const series = ['a', 'b'].flatMap((instance) => [
     { series: onInstance(age, instance), values: '0 0 901x12 899x5' },
+    {
+      series: onInstance(select('stuckJobs', { ...labels, job: 'index' }), instance),
+      values: '0 0 1x12 0x5',
+    },
     { series: onInstance(parked, instance), values: '0 0 1x12 0x5' },
     { series: onInstance(dead, instance), values: '0 0 2x12 0x5' },
     { series: onInstance(stuck, instance), values: '0 0 1x12 0x5' },
@@ -147,6 +151,7 @@ test('dead letters, stuck sagas and waiting or parked jobs open a ticket, once f
     '12m': [
       'HoldfastDeadLetters',
       'HoldfastJobsParked',
+      'HoldfastJobsStuck',
       'HoldfastJobsWaiting',
       'HoldfastSagasStuck',
     ],

@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, job, query, saga, service, sql, system } from 'holdfast'
+import { contract, edge, HoldfastError, job, query, saga, service, sql, system } from 'holdfast'
 import { FEATURES } from 'holdfast/internal'
 import { buildMap } from 'holdfast-dev/map'
+import { jobsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { renderSagaText } from '../../../packages/dev/src/map/render/background-text.ts'
 import { readAudit } from '../../../packages/holdfast/src/db/index.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/admin.ts'
-import { measureJobs } from '../../../packages/holdfast/src/features/jobs/measure.ts'
+import { measureQueues } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { createRecorder, readGauges } from '../../../packages/holdfast/src/host/metrics/index.ts'
 import { engines } from '../../support/databases.ts'
+import { runOnHost } from '../../support/operations.ts'
 import { defaults as common } from '../sagas/rig.ts'
 import { database, defaults, eventually, JobRig, media } from './rig.ts'
 
@@ -21,11 +23,15 @@ const studio = system('studio', {
 /** Stores jobs that no instance declares. Each value is SQL. */
 async function insert(rig: JobRig, count: number, values: Record<string, string>): Promise<void> {
   const row = { name: `'old'`, tenant: `'a'`, status: `'ready'`, wake_at: 'now()', ...values }
-  await rig.db.query(`insert into hf.job (id, ${Object.keys(row).join()})
-    select gen_random_uuid(), ${Object.values(row).join()} from generate_series(1, ${count})`)
+  await rig.db.query(`insert into hf.job (id, account, ${Object.keys(row).join()})
+    select gen_random_uuid(), ${row.tenant}, ${Object.values(row).join()} from generate_series(1, ${count})`)
 }
 
 const daysAgo = (days: number) => `now() - interval '${days * 24} hours'`
+
+const hostOf = (rig: JobRig) => rig.hosts[0] ?? assert.fail()
+const listStuck = (rig: JobRig) => runOnHost(hostOf(rig), 'jobs.list', { status: 'stuck' })
+const AGE_SETBACKS = `update hf.job set retrying_since = retrying_since - interval '1 hour', setback_at = setback_at - interval '1 hour'`
 
 for (const engine of engines) {
   test(`a retry by filter spans batches, and leaves out what is unsafe, on ${engine.name}`, async () => {
@@ -41,7 +47,14 @@ for (const engine of engines) {
       { bucket: '1' },
     ])
       await insert(rig, 1, { ...failed, ...other })
-    const filter = { name: 'old', id: undefined, status: undefined, tenant: 'a', error: 'timed' }
+    const filter = {
+      name: 'old',
+      id: undefined,
+      status: undefined,
+      tenant: 'a',
+      error: 'timed',
+      thresholds: '{}',
+    }
 
     const count = await changeJobs(rig.db, 'retry', filter, {
       actor: 'ann',
@@ -61,11 +74,11 @@ for (const engine of engines) {
     await insert(rig, 1, { name: `'overdue'`, status: `'scheduled'`, wake_at: daysAgo(2) })
     await insert(rig, 1, { name: `'planned'`, status: `'scheduled'`, wake_at: daysAgo(-2) })
 
-    const { jobs = [] } = await measureJobs(rig.db, { jobs: [encode] }, 60_000)
+    const jobs = await measureQueues(rig.db, 'job', [encode], 60_000)
 
     assert.deepEqual(
       jobs.map((each) => [
-        each.job,
+        each.name,
         each.isDeclared,
         each.ready,
         Math.round(each.ageMs / 86_400_000),
@@ -77,6 +90,102 @@ for (const engine of engines) {
         ['planned', false, 0, 0],
       ],
     )
+  })
+
+  test(`jobs that keep failing, postponing or committing are stuck, but not after one retry, on ${engine.name}`, async () => {
+    const end = Promise.withResolvers<void>()
+    let isAway = true
+    const send = job(media, database, {
+      ...defaults,
+      retry: ['6h', '6h'],
+      run({ input, attempt, retryAfter, complete }) {
+        if (input === 'postpones') return retryAfter('6h')
+        if (input === 'recovers' && attempt > 1) return end.promise
+        if (input !== 'commits') throw new Error('no route')
+        return complete(() => {
+          if (isAway) throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'no route' })
+        })
+      },
+    })
+    await using rig = await JobRig.open(engine, { jobs: [send] })
+    for (const each of ['fails', 'postpones', 'commits', 'recovers', 'waits'])
+      await rig.enqueue(send, each, each)
+    await eventually(
+      async () =>
+        (await rig.db.query('select from hf.job where retrying_since is not null')).rowCount === 5,
+    )
+    assert.deepEqual(await listStuck(rig), [])
+
+    await rig.db.query(AGE_SETBACKS)
+    await rig.db.query(
+      `update hf.job set wake_at = now() where status = 'scheduled' and account <> 'waits'`,
+    )
+    await eventually(async () => rig.count('started') === 8 && (await listStuck(rig)).length >= 3)
+
+    const stuck = await listStuck(rig)
+    const [counts] = await measureQueues(rig.db, 'job', [send], 60_000)
+    isAway = false
+    end.resolve()
+    assert.deepEqual(stuck.map(({ account, status }) => `${account} ${status}`).toSorted(), [
+      'commits running',
+      'fails scheduled',
+      'postpones scheduled',
+    ])
+    assert.equal(counts?.stuck, 3)
+    assert.match(counts.lastError ?? '', /no route/)
+  })
+
+  test(`an open breaker is shown, and a retry for its user allows one attempt, on ${engine.name}`, async () => {
+    let isDown = true
+    const send = job(media, database, {
+      ...defaults,
+      breaker: { failures: 1, cooldown: '1h' },
+      run: () => assert.ok(!isDown),
+    })
+    await using rig = await JobRig.open(engine, { jobs: [send] })
+    const enqueue = (id: string) => jobsIn(rig.db, { principal: { id } }).enqueue(send, '')
+    const retry = () =>
+      runOnHost(hostOf(rig), 'jobs.retry', { name: 'encode', all: true, tenant: 'ann' })
+    await Promise.all(['ann', 'bob'].map(enqueue))
+    await eventually(() => rig.count('retrying') === 2)
+    await rig.db.query(AGE_SETBACKS)
+    await eventually(async () => (await listStuck(rig)).length === 2)
+    await enqueue('ann')
+
+    assert.partialDeepStrictEqual(await listStuck(rig), [
+      { account: 'ann', status: 'ready', isBreakerOpen: true },
+    ])
+    assert.partialDeepStrictEqual(await measureQueues(rig.db, 'job', [send], 60_000), [
+      { stuck: 2 },
+    ])
+    assert.partialDeepStrictEqual(
+      await measureQueues(rig.db, 'job', [encode], 60_000),
+      [{ stuck: 0 }],
+      'a retry that only waits for a slot',
+    )
+
+    assert.equal((await retry()).count, 1)
+    await eventually(
+      async () =>
+        (await rig.db.query('select from hf.job_breaker where failures = 2')).rowCount === 1,
+    )
+    isDown = false
+    await retry()
+    await eventually(() => rig.count('completed') === 2)
+    assert.equal(rig.count('retrying'), 3)
+    assert.deepEqual(
+      (await listStuck(rig)).map(({ account }) => account),
+      ['bob'],
+    )
+  })
+
+  test(`a blocked job is counted and can be canceled, on ${engine.name}`, async () => {
+    await using rig = await JobRig.open(engine, { jobs: [encode] })
+    await insert(rig, 1, { status: `'blocked'` })
+
+    assert.partialDeepStrictEqual(await measureQueues(rig.db, 'job', [], 60_000), [{ blocked: 1 }])
+    const filter = { name: 'old', all: true, status: 'blocked' }
+    assert.equal((await runOnHost(hostOf(rig), 'jobs.cancel', filter)).count, 1)
   })
 
   test(`a failed job appears in the metrics, on ${engine.name}`, async () => {

@@ -9,7 +9,11 @@ import { Client } from 'pg'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { claim } from '../../../packages/holdfast/src/execution/work/claim.ts'
 import { renew } from '../../../packages/holdfast/src/execution/work/heartbeat.ts'
-import { limitsOf, release } from '../../../packages/holdfast/src/execution/work/index.ts'
+import {
+  limitsOf,
+  measureQueues,
+  release,
+} from '../../../packages/holdfast/src/execution/work/index.ts'
 import { recordOutcomes } from '../../../packages/holdfast/src/execution/work/keys.ts'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
@@ -17,6 +21,7 @@ import { fence } from '../../../packages/holdfast/src/features/jobs/lease.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { byLevel } from '../../support/level.ts'
 import { database, defaults, entries, media } from './rig.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })
@@ -106,3 +111,25 @@ for (const isAnalyzed of [false, true]) {
     assert.deepEqual(excessive, [])
   })
 }
+
+test('a measurement finds a stuck job without reading the delayed ones', async (t) => {
+  const url = await freshPostgresUrl()
+  const db = openDatabase(connectPostgres({ url, poolSize: 1 }), nodeWorld(httpNetwork()))
+  t.after(() => db.close())
+  await migrate(db, [], ALL_FEATURES)
+  await measureQueues(db, 'job', [encode], LONG.timeoutMs)
+  await db.query(
+    `insert into hf.job (name, tenant, id, status, wake_at, retrying_since, setback_at)
+     select 'encode', '', gen_random_uuid(), 'scheduled', now() + n * interval '1 second', now(), now() + (n / $1) * interval '1 hour'
+     from generate_series(1, $1::int) as n`,
+    [byLevel({ push: 5_000, full: 200_000 })],
+    LONG,
+  )
+
+  const [counts] = await measureQueues(db, 'job', [encode], LONG.timeoutMs)
+
+  await db.query('select pg_stat_force_next_flush()')
+  const reads = (await db.query<{ n: number }>(READS)).rows[0]?.n ?? 0
+  assert.equal(counts?.stuck, 1)
+  assert.ok(reads >= 1_000 && reads < 1_200, `read ${reads}`)
+})

@@ -18,7 +18,7 @@ import { CopyButton, RelativeTime, ServiceName, TraceLink } from '../components/
 import { countOf, formatCount, formatDuration, NONE } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
 
-const UNFINISHED = ['scheduled', 'ready', 'running', 'parked'] as const
+const UNFINISHED = ['scheduled', 'ready', 'running', 'blocked', 'stuck', 'parked'] as const
 const COUNTED = [...UNFINISHED, 'failed'] as const
 const COUNT_MAX = 1_000
 
@@ -27,19 +27,21 @@ const capitalize = (word: string) => word.charAt(0).toUpperCase() + word.slice(1
 const QUEUE_COLUMNS: readonly Column<JobQueue>[] = [
   {
     title: 'Queue',
-    cell: ({ service, job, isDeclared }) => (
+    style: 'wrap',
+    cell: ({ service, job, isDeclared, lastError }) => (
       <>
         <a class="row-link" href={pageUrl('jobs', { service, name: job })}>
           {job}
         </a>{' '}
         {!isDeclared && <Badge tone="warn">Not in this release</Badge>}
+        {lastError !== null && <div class="text-bad truncate">{lastError}</div>}
       </>
     ),
   },
   { title: 'Service', width: 110, cell: ({ service }) => <ServiceName name={service} /> },
   ...COUNTED.map((status): Column<JobQueue> => ({
     title: capitalize(status),
-    width: 96,
+    width: status === 'scheduled' ? 96 : 80,
     style: 'number',
     cell: ({ [status]: count }) => (
       <span class={count > 0 && toneOf(status) === 'bad' ? 'text-bad' : ''}>
@@ -74,7 +76,7 @@ const JOB_COLUMNS: readonly Column<JobSummary>[] = [
       </div>
     ),
   },
-  { title: 'Tenant', width: 100, cell: ({ tenant }) => tenant || NONE },
+  { title: 'Account', width: 100, cell: ({ account }) => account || NONE },
   { title: 'Progress and last error', style: 'wrap', cell: (job) => <Details job={job} /> },
   { title: 'Enqueued', width: 100, cell: (job) => <RelativeTime atMs={job.enqueuedAtMs} /> },
   { title: 'Trace', width: 92, cell: ({ traceId }) => <TraceLink traceId={traceId} /> },
@@ -129,7 +131,7 @@ function JobList({ service, name }: { service: string; name: string }) {
   const actions = (
     <Actions
       selection={{ ...filter, all: true }}
-      canRetry={allows(['scheduled', 'parked', 'failed'])}
+      canRetry={allows(['scheduled', 'ready', 'stuck', 'parked', 'failed'])}
       canCancel={allows(UNFINISHED)}
     />
   )
@@ -137,7 +139,7 @@ function JobList({ service, name }: { service: string; name: string }) {
     <>
       <div class="row wraps">
         <SearchFilter name="error" label="Error contains" />
-        <SearchFilter name="tenant" label="Tenant" />
+        <SearchFilter name="tenant" label="Account" />
         <SelectFilter name="status" label="Status" options={[['', 'Any status'], ...options]} />
       </div>
       <Loaded query={query}>
@@ -180,7 +182,15 @@ function Details({ job }: { job: JobSummary }) {
       )}
       {error !== null && <div class="text-bad">{error}</div>}
       {failures > 0 && <div class="muted">{countOf(failures, 'failed attempt')}</div>}
-      {status === 'scheduled' && (
+      {job.stuckSinceMs !== null && (
+        <div>
+          <StatusBadge status="stuck" /> {error === null ? 'First postponed' : 'Retries began'}{' '}
+          <RelativeTime atMs={job.stuckSinceMs} />
+        </div>
+      )}
+      {job.isBreakerOpen && <div>Circuit breaker open{job.key && ` for ${job.key}`}</div>}
+      {status === 'blocked' && <div>Waits for an earlier job with its unique key</div>}
+      {(status === 'scheduled' || job.isBreakerOpen) && (
         <div>
           Due <RelativeTime atMs={dueAtMs} />
         </div>
@@ -212,7 +222,8 @@ function Actions(props: {
           send={(reason) => request('POST /api/jobs/retry', { ...selection, reason })}
         >
           {subject} runs now from its last checkpoint
-          {selection.all && ', if it has failed, is parked or waits for a retry'}.
+          {selection.all && ', if it has failed, is parked or waits for a retry'}. An open circuit
+          breaker lets one job through first.
         </ConfirmButton>
       )}
       {canCancel && (

@@ -43,7 +43,7 @@ const LABELS: Readonly<Record<string, string>> = {
   rate: 'Per second and instance',
   attempts: 'Attempts',
   deadline: 'Deadline',
-  tenant: 'Only this tenant',
+  tenant: 'Only this tenant or user',
   caller: 'Only this caller',
   for: 'Expires after',
 }

@@ -268,7 +268,7 @@ export interface Status {
   readonly counts: {
     readonly deadLetters: number
     readonly stuckSagas: number
-    /** The queues in which a job has been due for over a minute. */
+    /** The queues in which a job is stuck, or has been due for over a minute. */
     readonly lateQueues: number
     readonly firingAlerts: number
     /** In the last hour. */
@@ -775,11 +775,13 @@ export interface ShardMove {
 
 /** The jobs with one name. From 1,000 on, a count is a lower bound. */
 export interface JobQueue extends Readonly<
-  Record<'scheduled' | 'ready' | 'running' | 'parked' | 'failed', number>
+  Record<'scheduled' | 'ready' | 'running' | 'blocked' | 'parked' | 'failed' | 'stuck', number>
 > {
   readonly service: string
   readonly job: string
   readonly isDeclared: boolean
+  /** The latest error among the stuck jobs. */
+  readonly lastError: string | null
   /** How long the oldest job that is due has waited. */
   readonly ageMs: number
 }
@@ -800,9 +802,12 @@ export interface JobSummary {
   readonly service: string
   readonly name: string
   readonly id: string
-  readonly tenant: string
+  readonly account: string
+  readonly key: string
   readonly status: string
   readonly isCanceled: boolean
+  readonly isBreakerOpen: boolean
+  readonly stuckSinceMs: number | null
   readonly failures: number
   readonly progress: {
     readonly done: number

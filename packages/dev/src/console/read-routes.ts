@@ -244,7 +244,7 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
       stuckSagas: sum(databases.flatMap(({ sagas }) => sagas.map((each) => each.stuck))),
       lateQueues: databases
         .flatMap(({ jobs = [] }) => jobs)
-        .filter(({ ageMs }) => ageMs > MINUTE_MS).length,
+        .filter(({ ageMs, stuck }) => stuck > 0 || ageMs > MINUTE_MS).length,
       firingAlerts: listSlos(context).filter(({ status }) => status === 'burning').length,
       unknownOutcomes: countUnknownOutcomes(storage, nowAtMs - HOUR_MS),
       faults: faults?.size ?? 0,

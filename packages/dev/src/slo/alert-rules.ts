@@ -142,6 +142,17 @@ function jobAlerts(system: string): readonly Rule[] {
       },
     },
     {
+      alert: 'HoldfastJobsStuck',
+      expr: `${aggregate('max', byJob, select('stuckJobs', { system }))} > 0`,
+      for: '5m',
+      labels: { severity: 'ticket' },
+      annotations: {
+        summary: `${jobs} keep failing or postponing themselves`,
+        description: 'Run `holdfast jobs list --status stuck` to see their last errors.',
+        runbook: runbook('jobs-are-stuck'),
+      },
+    },
+    {
       alert: 'HoldfastJobsParked',
       expr: `${aggregate('max', byJob, select('jobs', { system, state: 'parked' }))} > 0`,
       // During a deploy, the old release parks jobs that the new one can read.

@@ -108,6 +108,7 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
         services.some(({ jobs }) => jobs.length > 0),
         [
           gauge('Jobs', 'max', ['jobs'], ['service', 'job', 'state']),
+          gauge('Stuck jobs', 'max', ['stuckJobs'], ['service', 'job']),
           { ...gauge('Oldest due job', 'max', ['queueAge'], ['service', 'job']), unit: 's' },
           rate('Job changes', 'jobChanges', ['service', 'job', 'change']),
         ],

@@ -76,7 +76,7 @@ function useOtherProblems(nodes: LiveMap['nodes']) {
           {
             status: 'degraded',
             url: pageUrl('jobs'),
-            text: `${countOf(lateQueues, 'queue')} with jobs that have waited over a minute`,
+            text: `${countOf(lateQueues, 'queue')} with jobs that are stuck or have waited over a minute`,
           },
         ]
       : []),

@@ -6,7 +6,7 @@ import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } fr
 import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the job, such as 'export' or 'orders#export'"] as const
-const UNFINISHED = ['scheduled', 'ready', 'running', 'parked']
+const UNFINISHED = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck']
 
 const jobs = () => import('./jobs.ts')
 
@@ -30,8 +30,8 @@ export function addJobCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await jobs()).runShow(name, id, folder, options))
-  addChange(parent, 'retry', ['scheduled', 'parked', 'failed']).description(
-    'run failed, parked or scheduled jobs now, from their checkpoints',
+  addChange(parent, 'retry', ['scheduled', 'ready', 'parked', 'failed', 'stuck']).description(
+    'run failed, parked or scheduled jobs now, from their checkpoints, and end the cooldown of their keys',
   )
   addChange(parent, 'cancel', UNFINISHED).description('cancel unfinished jobs for good')
 }

@@ -95,14 +95,16 @@ export async function runChange(
 }
 
 function formatJob(job: ListedJob): string {
-  const { service, name, id, status, tenant, progress, failures, dueAtMs, error } = job
+  const { service, name, id, status, account, progress, failures, dueAtMs, error } = job
   const parts = [
     id,
     job.isCanceled && status === 'running' ? 'canceling' : status,
-    tenant && `tenant ${tenant}`,
+    account && `account ${account}`,
     progress && `${progress.done}/${progress.total ?? '?'}`,
     progress?.message,
     failures > 0 && plural(failures, 'failed attempt'),
+    job.stuckSinceMs !== null && `stuck since ${formatTimestamp(job.stuckSinceMs)}`,
+    job.isBreakerOpen && `circuit breaker open${job.key && ` for ${job.key}`}`,
     dueAtMs !== null && `due ${formatTimestamp(dueAtMs)}`,
   ]
   const line = `${paint('cyan', `${service}#${name}`)}  ${escapeText(parts.filter(Boolean).join('  '))}`

@@ -5,6 +5,7 @@
  */
 import { BUCKET_COLUMN } from '../../db/index.ts'
 import { IS_LIKELY_CAUSE_SQL, RANK_SQL } from './crashes.ts'
+import { MAY_BE_STUCK_SQL } from './measure.ts'
 
 /** The columns by which the queue schedules an item. */
 export const WORK_COLUMNS: string = `
@@ -58,6 +59,7 @@ alter table hf.${table} set ${VACUUM_OFTEN};
 create index ${table}_ready   on hf.${table} (name, account, ${RANK_SQL}, key, wake_at, id) where status = 'ready';
 create index ${table}_timer   on hf.${table} (status, name, wake_at) where status in ('scheduled', 'blocked', 'running', 'parked', 'failed');
 create index ${table}_suspect on hf.${table} (crashes) where ${IS_LIKELY_CAUSE_SQL};
+create index ${table}_stuck   on hf.${table} (name, (setback_at - retrying_since) desc, retrying_since) where ${MAY_BE_STUCK_SQL};
 create index ${table}_expiry  on hf.${table} (expires_at) where expires_at is not null;
 comment on column hf.${table}.tenant         is 'Tenant of the principal, or empty. It decides who can read the row';
 comment on column hf.${table}.account        is 'The tenant, or else the user, or empty. Accounts take turns';

@@ -5,6 +5,7 @@
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
+import { breakerThresholds } from '../../execution/work/index.ts'
 import {
   type AdminOperations,
   change,
@@ -14,7 +15,7 @@ import {
   read,
   withoutKey,
 } from '../../host/index.ts'
-import { JOB_STATUSES, type JobStatus } from '../../model/index.ts'
+import { JOB_STATUSES } from '../../model/index.ts'
 import {
   changeJobs,
   countJobs,
@@ -48,9 +49,9 @@ const FILTER = ['name', 'id', 'status', 'tenant', 'error']
 /** The command line lists up to 100,000 jobs, and asks for one more. */
 const LIMIT_MAX = 100_001
 
-const CHANGEABLE: Readonly<Record<JobAction, readonly JobStatus[]>> = {
-  retry: ['scheduled', 'parked', 'failed'],
-  cancel: ['scheduled', 'ready', 'running', 'parked'],
+const CHANGEABLE: Readonly<Record<JobAction, readonly JobFilter['status'][]>> = {
+  retry: ['scheduled', 'ready', 'parked', 'failed', 'stuck'],
+  cancel: ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck'],
 }
 
 const MOVING =
@@ -143,9 +144,10 @@ function readFilter(call: OperationCall): JobFilter {
   return {
     name,
     id: readId(call, 'id'),
-    status: call.parameters.oneOf('status', JOB_STATUSES),
+    status: call.parameters.oneOf('status', [...JOB_STATUSES, 'stuck' as const]),
     tenant,
     error,
+    thresholds: breakerThresholds(call.service.jobs),
   }
 }
 

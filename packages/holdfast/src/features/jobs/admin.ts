@@ -6,6 +6,7 @@
  *       It therefore ends, even if the jobs that it retries fail again at once.
  *   A2. Each batch commits with its count in the audit entry, and holds the buckets of its rows.
  *   A3. Only its saga retries a failed child, because the saga may have been compensated since.
+ *   A4. A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt closes them.
  */
 import { assert } from '../../base/errors/index.ts'
 import {
@@ -18,16 +19,26 @@ import {
 } from '../../db/index.ts'
 import type { JobProgress, JobStatus } from '../../model/index.ts'
 import type { JobParent } from './enqueue.ts'
-import { BATCH_ROWS, CANCEL_SQL, RETRY_SQL } from '../../execution/work/index.ts'
+import {
+  BATCH_ROWS,
+  CANCEL_SQL,
+  cooldownEndSql,
+  isStuckSql,
+  RETRY_SQL,
+  SCOPE_SQL,
+} from '../../execution/work/index.ts'
 
 /** Selects the jobs that match every field that is set. */
 export interface JobFilter {
   readonly name: string | undefined
   readonly id: string | undefined
-  readonly status: JobStatus | undefined
+  readonly status: JobStatus | 'stuck' | undefined
+  /** The account, as in an override. */
   readonly tenant: string | undefined
   /** A part of the last error. */
   readonly error: string | undefined
+  /** The result of `breakerThresholds`. */
+  readonly thresholds: string
 }
 
 /** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
@@ -35,10 +46,14 @@ export interface JobSummary {
   readonly name: string
   readonly id: string
   readonly tenant: string
+  readonly account: string
   readonly key: string
   readonly status: JobStatus
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
+  readonly isBreakerOpen: boolean
+  /** The first setback, if the job keeps failing or postponing itself. */
+  readonly stuckSinceMs: number | null
   readonly failures: number
   readonly progress: JobProgress | null
   readonly error: string | null
@@ -65,30 +80,35 @@ export type JobAction = 'retry' | 'cancel'
 
 const TIMEOUT = { timeoutMs: 30_000 }
 
+const IS_STUCK = isStuckSql('job', '$6')
+const COOLDOWN_END = cooldownEndSql('job', '$6')
+const IS_BREAKER_OPEN = `(status in ('scheduled', 'ready') and ${COOLDOWN_END} is not null)`
+
 const MATCHES = `($1::text is null or name = $1) and ($2::uuid is null or id = $2)
-  and ($3::text is null or status = $3) and ($4::text is null or tenant = $4)
+  and ($3::text is null or status = $3 or $3 = 'stuck' and ${IS_STUCK}) and ($4::text is null or account = $4)
   and ($5::text is null or strpos(error, $5) > 0) and (expires_at <= now()) is not true and ${isOwnedSql()}`
 
-function paramsOf({ name, id, status, tenant, error }: JobFilter): readonly unknown[] {
-  return [name, id, status, tenant, error].map((each) => each ?? null)
+function paramsOf({ name, id, status, tenant, error, thresholds }: JobFilter): readonly unknown[] {
+  return [name, id, status, tenant, error, thresholds].map((each) => each ?? null)
 }
 
-const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null)`
+const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null or ${IS_BREAKER_OPEN})`
 const CAN_CANCEL = '(expires_at is null and not is_canceled)'
 
 // A retry after an outage must not send next month's reminders, so only an ID ends the first delay.
 const IS_SELECTED = {
-  retry: `${MATCHES} and ${CAN_RETRY} and (status <> 'scheduled' or started_at is not null or $2 is not null)`,
+  retry: `${MATCHES} and ${CAN_RETRY} and (status in ('parked', 'failed') or started_at is not null or $2 is not null)`,
   cancel: `${MATCHES} and ${CAN_CANCEL}`,
 }
 
 const LIST_SQL = `
-  select name, id::text, tenant, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
+  select name, id::text, tenant, account, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
     split_part(context->>'traceparent', '-', 2) as "traceId",
     ${epochMs('enqueued_at')} as "enqueuedAtMs", ${epochMs('started_at')} as "startedAtMs",
-    case when status in ('scheduled', 'ready', 'parked') then ${epochMs('wake_at')} end as "dueAtMs",
+    case when status in ('scheduled', 'ready', 'parked') then ${epochMs(`greatest(wake_at, case when ${IS_BREAKER_OPEN} then ${COOLDOWN_END} end)`)} end as "dueAtMs",
+    case when ${IS_STUCK} then ${epochMs('retrying_since')} end as "stuckSinceMs", ${IS_BREAKER_OPEN} as "isBreakerOpen",
     ${CAN_RETRY} as "canRetry", ${CAN_CANCEL} as "canCancel"
-  from (select * from hf.job where ${MATCHES} and ($6::uuid is null or id < $6) order by id desc limit $7) as page`
+  from (select * from hf.job where ${MATCHES} and ($7::uuid is null or id < $7) order by id desc limit $8) as page`
 
 /** Returns the newest jobs. It reads all that match, because an index would slow down every job. */
 export async function findJobs(
@@ -136,16 +156,19 @@ interface Batch {
 // Another job may have taken the unique key of one that has failed.
 const RETRY = `${RETRY_SQL}, unique_key = case when expires_at is null then unique_key end`
 
-const UNTIL = 'coalesce($8::text::timestamptz, clock_timestamp())'
+const UNTIL = 'coalesce($9::text::timestamptz, clock_timestamp())'
 
 const changeSql = (action: JobAction): string => `
   with batch as materialized (
-    select tenant, id, bucket from hf.job
-    where ${IS_SELECTED[action]} and ($6::text is null or (tenant, id) > ($6, $7::uuid)) and enqueued_at <= ${UNTIL}
+    select tenant, id, bucket, ${SCOPE_SQL} as scope from hf.job
+    where ${IS_SELECTED[action]} and ($7::text is null or (tenant, id) > ($7, $8::uuid)) and enqueued_at <= ${UNTIL}
     order by tenant, id limit ${BATCH_ROWS} for no key update),
   changed as (
     update hf.job set ${action === 'retry' ? RETRY : CANCEL_SQL} from batch
-    where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning 1)
+    where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning scope),
+  cooled as (
+    update hf.job_breaker set retry_at = now() where ${action === 'retry'} and scope in (
+      select scope from hf.job_breaker where scope in (select scope from changed) for update skip locked))
   select (select count(*)::int from changed), count(*) over () = ${BATCH_ROWS} as "isFull", tenant, id, ${UNTIL}::text as until
   from batch order by tenant desc, id desc limit 1`
 
@@ -156,7 +179,7 @@ export async function changeJobs(
   filter: JobFilter,
   operator: Operator,
 ): Promise<number> {
-  const { name, id: item, ...conditions } = filter
+  const { name, id: item, thresholds: _thresholds, ...conditions } = filter
   assert(name !== undefined, 'a change has the name of a job')
   const scope = Object.entries(conditions).flatMap(([field, value]) =>
     value === undefined ? [] : `${field}=${JSON.stringify(value)}`,

@@ -2,13 +2,9 @@
  * Combines the snapshots of a service's shards into one snapshot of the service.
  */
 import { assert } from '../../base/errors/index.ts'
+import { addQueueCounts } from '../../execution/work/index.ts'
 import { combineProjectionStatuses } from '../event-sourcing/projections/index.ts'
-import type {
-  DatabaseSnapshot,
-  JobCounts,
-  ServiceSnapshot,
-  ShardSnapshot,
-} from '../../host/metrics/index.ts'
+import type { DatabaseSnapshot, ServiceSnapshot, ShardSnapshot } from '../../host/metrics/index.ts'
 
 /** The totals have no `database` unless every shard was measured, because they would be too low. */
 export function combineShardSnapshots(
@@ -53,7 +49,7 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
     all.flatMap((each) => each.jobs ?? []),
     ({ job }) => job,
   )
-  const jobs = [...queues.values()].map((parts) => parts.reduce(addJobCounts))
+  const jobs = [...queues.values()].map((parts) => parts.reduce(addQueueCounts))
   const streams = all[0]?.streams?.map(({ stream }, index) => ({
     stream,
     streams: sum(all, (each) => each.streams?.[index]?.streams),
@@ -85,18 +81,6 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
       stuck: sum(all, ({ sagas }) => sagas[index]?.stuck),
     })),
     leases: all.flatMap(({ leases }) => leases),
-  }
-}
-
-function addJobCounts(one: JobCounts, other: JobCounts): JobCounts {
-  return {
-    ...one,
-    scheduled: one.scheduled + other.scheduled,
-    ready: one.ready + other.ready,
-    running: one.running + other.running,
-    parked: one.parked + other.parked,
-    failed: one.failed + other.failed,
-    ageMs: Math.max(one.ageMs, other.ageMs),
   }
 }
 

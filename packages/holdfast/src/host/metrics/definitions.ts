@@ -113,6 +113,7 @@ const GAUGES = {
   ],
   projectionFailing: ['holdfast.projection.failing', '{projection}', '1 if stopped at an event'],
   jobs: ['holdfast.jobs', '{job}', 'Unfinished and failed jobs in each state'],
+  stuckJobs: ['holdfast.jobs.stuck', '{job}', 'Jobs that keep failing or postponing themselves'],
   queueAge: ['holdfast.job.queue.age', 's', 'Time for which the oldest due job has waited'],
   sagas: ['holdfast.sagas', '{saga}', 'Unfinished sagas in each state'],
   drift: ['holdfast.reconciliation.drift', '{record}', 'Drift that the latest comparison found'],

@@ -5,13 +5,11 @@ export { Inspector } from './inspector.ts'
 export { COUNT_MAX, measureDatabase } from './measure-database.ts'
 export { judgeEvent } from './objective-events.ts'
 export { classifyRequest } from './request-outcome.ts'
-export { JOB_STATES } from './snapshot.ts'
 export type {
   DatabaseSnapshot,
   DirectorySnapshot,
   FollowerSnapshot,
   TopicSnapshot,
-  JobCounts,
   ServiceSnapshot,
   ShardSnapshot,
   StreamCounts,

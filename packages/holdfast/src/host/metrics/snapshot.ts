@@ -3,6 +3,7 @@
  * both read it.
  */
 import type { PoolUsage } from '../../db/index.ts'
+import type { QueueCounts } from '../../execution/work/index.ts'
 import type {
   ProjectionStatus,
   ReconciliationStatus,
@@ -77,7 +78,7 @@ export interface DatabaseSnapshot {
   /** One entry for each declared saga. */
   readonly sagas: readonly SagaCounts[]
   /** One entry for each declared or stored name. Unset if there is none. */
-  readonly jobs?: readonly JobCounts[]
+  readonly jobs?: readonly (QueueCounts & { readonly job: string })[]
   /** The unexpired leases of all instances, at most 1,000. */
   readonly leases: readonly LeaseSnapshot[]
   /** Present for the first shard of a sharded service. */
@@ -149,23 +150,6 @@ export interface SagaCounts {
   readonly compensating: number
   /** The sagas that keep failing or need an operator. They are not in the other two counts. */
   readonly stuck: number
-}
-
-/** The statuses in which jobs are counted. */
-export const JOB_STATES = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'failed'] as const
-
-/** The jobs with one name. From 1,000 on, a count is a lower bound. */
-export interface JobCounts {
-  readonly job: string
-  /** False if this instance's release does not declare the job. */
-  readonly isDeclared: boolean
-  readonly scheduled: number
-  readonly ready: number
-  readonly running: number
-  readonly parked: number
-  readonly failed: number
-  /** How long the oldest job that is due has waited for a worker, or 0 if there is none. */
-  readonly ageMs: number
 }
 
 /** A lease that some instance holds. */

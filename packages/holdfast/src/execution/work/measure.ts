@@ -1,0 +1,113 @@
+/**
+ * Measures each queue, reading a bounded number of rows. It includes the names that this release
+ * does not declare, because no worker may be left to run or report their items.
+ *
+ * No index orders a queue by age. The age is the highest among the heads of its first lanes, the
+ * lanes whose turn is next, and its overdue timers and leases.
+ */
+import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
+import { RANK_SQL } from './crashes.ts'
+import type { QueueDefinition } from './kind.ts'
+import { SCOPE_SQL } from './limits.ts'
+
+/** The statuses in which items are counted. */
+export const WORK_STATES = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'failed'] as const
+
+/** The items with one name. From 1,000 on, a count is a lower bound. */
+export interface QueueCounts extends Readonly<Record<(typeof WORK_STATES)[number], number>> {
+  /** False if this instance's release does not declare the name. */
+  readonly isDeclared: boolean
+  /** The items that keep failing or postponing themselves. They also count under their statuses. */
+  readonly stuck: number
+  /** The latest error among the stuck items. */
+  readonly lastError: string | null
+  /** How long the oldest item that is due has waited for a worker, or 0 if there is none. */
+  readonly ageMs: number
+}
+
+type Queues = readonly Pick<QueueDefinition, 'name' | 'breaker'>[]
+
+/** Returns the parameter `thresholds`: the failures that open a circuit breaker, by name. */
+export const breakerThresholds = (queues: Queues): string =>
+  JSON.stringify(Object.fromEntries(queues.map(({ name, breaker }) => [name, breaker?.failures])))
+
+/** Returns the SQL for the end of the cooldown of an item's key. It is null unless the breaker is open. */
+export const cooldownEndSql = (table: string, thresholds: string): string =>
+  `(select retry_at from hf.${table}_breaker where scope = ${SCOPE_SQL} and failures >= (${thresholds}::text::jsonb ->> name)::int)`
+
+const STUCK_AFTER = `interval '10 minutes'`
+const KEEPS_RETRYING = `setback_at - retrying_since >= ${STUCK_AFTER}`
+
+/** The condition of an index, which an item without a setback never enters. */
+export const MAY_BE_STUCK_SQL: string = `retrying_since is not null and expires_at is null and status <> 'parked' and (${KEEPS_RETRYING} or status = 'ready')`
+
+/** True if an item's setbacks span `STUCK_AFTER`, or began that long ago and a breaker holds it back. */
+export const isStuckSql = (table: string, thresholds: string): string => `(${MAY_BE_STUCK_SQL} and
+  (${KEEPS_RETRYING} or retrying_since <= now() - ${STUCK_AFTER} and ${cooldownEndSql(table, thresholds)} is not null))`
+
+/** Lower than the `COUNT_MAX` of other measurements, because it applies to each name and status. */
+const ROWS_MAX = 1_000
+const LANES_MAX = 200
+const NAMES_MAX = 500
+
+const LANE = `account, ${RANK_SQL}, key`
+
+const scanSql = (table: string, status: string, limit: number, condition = 'true'): string => `
+  (select ${LANE}, wake_at from hf.${table} where name = queue and status = '${status}' and ${condition} and ${isOwnedSql()}
+   order by ${status === 'ready' ? `${LANE}, wake_at` : 'wake_at'} limit ${limit})`
+
+const oldestHeadSql = (table: string): string => `
+  with recursive lane(account, rank, key, wake_at, position) as (
+    select *, 1 from ${scanSql(table, 'ready', 1)} as head
+    union all
+    select head.*, position + 1 from lane, lateral (
+      ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} = lane.rank and key > lane.key`)}
+      union all ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} > lane.rank`)}
+      union all ${scanSql(table, 'ready', 1, 'account > lane.account')} limit 1) as head
+    where position < ${LANES_MAX})
+  select min(wake_at) from lane`
+
+const oldestNextSql = (table: string): string => `
+  select min(wake_at) from (select * from hf.${table}_account_turn where name = queue and id > 0 order by turn_at limit ${LANES_MAX}) as next,
+    lateral (select * from hf.${table}_key_turn where (name, account, rank) = (queue, next.account, next.rank)
+      and turn_at >= next.from_at and id > 0 order by turn_at limit 1) as lane,
+    lateral ${scanSql(table, 'ready', 1, `(${LANE}) = (lane.account, lane.rank, lane.key) and wake_at >= lane.from_at`)} as head`
+
+const measureSql = (table: string): string => `
+  with recursive stored(queue, position) as (
+    select min(name), 1 from hf.${table}
+    union all
+    select (select min(name) from hf.${table} where name > queue), position + 1 from stored
+    where queue is not null and position < ${NAMES_MAX})
+  select queue as name, queue = any($1::text[]) as "isDeclared", stuck, "lastError",
+    ${WORK_STATES.map((status) => `(select count(*)::int from ${scanSql(table, status, ROWS_MAX)} as found) as ${status}`).join(', ')},
+    (extract(epoch from now() - least(now(), (${oldestHeadSql(table)}),
+      (${oldestNextSql(table)}),
+      (select wake_at from ${scanSql(table, 'scheduled', 1)} as timer),
+      (select wake_at from ${scanSql(table, 'running', 1)} as lease))) * 1000)::float8 as "ageMs"
+  from (select queue from stored where queue is not null union select unnest($1::text[])) as queues,
+    lateral (select count(*)::int as stuck, (array_agg(error order by error is null, setback_at desc))[1] as "lastError" from (
+      select * from hf.${table} where name = queue and ${MAY_BE_STUCK_SQL} and ${isOwnedSql()}
+      order by setback_at - retrying_since desc, retrying_since limit ${ROWS_MAX}) as item where ${isStuckSql(table, '$2')}) as setbacks
+  order by queue`
+
+/** Reports the declared and the stored names. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+export async function measureQueues(
+  database: Database,
+  table: string,
+  queues: Queues,
+  timeoutMs: number,
+): Promise<readonly (QueueCounts & { readonly name: string })[]> {
+  const params = [queues.map(({ name }) => name), breakerThresholds(queues)]
+  const statement = { text: measureSql(table), params, isPlannedOnce: true }
+  const [result] = await queryWithRelaySettings(database, [statement], { timeoutMs })
+  // The statement determines the row type.
+  return result?.rows as (QueueCounts & { name: string })[]
+}
+
+/** Combines the counts of two shards. */
+export function addQueueCounts<Counts extends QueueCounts>(one: Counts, other: Counts): Counts {
+  const sums = [...WORK_STATES, 'stuck' as const].map((key) => [key, one[key] + other[key]])
+  const [ageMs, lastError] = [Math.max(one.ageMs, other.ageMs), one.lastError ?? other.lastError]
+  return { ...one, ...Object.fromEntries(sums), ageMs, lastError }
+}
