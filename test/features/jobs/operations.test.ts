@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, edge, HoldfastError, job, query, saga, service, sql, system } from 'holdfast'
 import { FEATURES } from 'holdfast/internal'
-import { buildMap } from 'holdfast-dev/map'
+import { buildMap, diffMaps } from 'holdfast-dev/map'
 import { jobsIn } from 'holdfast/node'
 import { z } from 'zod'
+import { backgroundJson } from '../../../packages/dev/src/map/render/background-json.ts'
 import { renderSagaText } from '../../../packages/dev/src/map/render/background-text.ts'
 import { readAudit } from '../../../packages/holdfast/src/db/index.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/admin.ts'
@@ -252,4 +253,28 @@ test('the map shows jobs, the edges that they may use, and the steps that start 
     graph.sagas.flatMap((each) => renderSagaText(each)).join('\n'),
     /repeats.*function, as a job.*compensate: function.*child job encode$/s,
   )
+})
+
+test('the map and its diff show listed delays, a breaker and onFailed', () => {
+  const changed = job(media, database, {
+    ...defaults,
+    retry: ['5s', '2h'],
+    breaker: { failures: 5, cooldown: '1h' },
+    run() {},
+    onFailed() {},
+  })
+  const map = buildMap(
+    system('studio', { services: [service(media, database, { handlers: {}, jobs: [changed] })] }),
+  )
+
+  const [difference] = diffMaps(buildMap(studio), map)
+
+  assert.match(String(difference?.before), /45 attempts/)
+  assert.match(
+    String(difference?.after),
+    /3 attempts.*retries after 5 s, 2 h; breaker opens for 1 h after 5 failures; has onFailed/,
+  )
+  assert.partialDeepStrictEqual(backgroundJson(map.graph)['jobs'], [
+    { retry: { delaysMs: [5_000, 7_200_000] }, breaker: { failures: 5 }, hasOnFailed: true },
+  ])
 })

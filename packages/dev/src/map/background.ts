@@ -90,7 +90,10 @@ export interface SagaNode extends BackgroundNode {
 
 /** A declared job. The job of a `run` step appears as that step instead. */
 export interface JobNode
-  extends BackgroundNode, Pick<Job, 'version' | 'timeoutMs' | 'retry' | 'concurrency' | 'rate'> {
+  extends
+    BackgroundNode,
+    Pick<Job, 'version' | 'timeoutMs' | 'retry' | 'concurrency' | 'rate' | 'breaker'> {
+  readonly hasOnFailed: boolean
   /** The names of the call edges that it may use. */
   readonly calls: readonly string[]
 }
@@ -259,9 +262,10 @@ function buildJobs(owner: Service): readonly JobNode[] {
   return owner.jobs
     .filter(({ saga }) => saga === undefined)
     .map((declared) => {
-      const { service, name, version, timeoutMs, retry, concurrency, rate } = declared
+      const { service, name, version, timeoutMs, retry, concurrency, rate, breaker } = declared
       const [id, calls] = [jobOperation(declared), listAssumedCalls(owner)]
-      return { id, service, name, version, timeoutMs, retry, concurrency, rate, calls }
+      const onFailure = { retry, breaker, hasOnFailed: declared.onFailed !== undefined }
+      return { id, service, name, version, timeoutMs, concurrency, rate, calls, ...onFailure }
     })
 }
 

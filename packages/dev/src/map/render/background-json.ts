@@ -41,9 +41,10 @@ export function sagaJson({ id, service, name, steps, declared }: SagaNode): Json
   }
 }
 
-function jobJson({ retry, concurrency, rate, ...job }: JobNode): Json {
+function jobJson({ retry, concurrency, rate, breaker, ...job }: JobNode): Json {
   return {
     ...job,
+    breaker: breaker ?? null,
     retry: retryJson(retry),
     concurrency: { ...concurrency, ...limitJson(concurrency) },
     rate: rate === undefined ? null : { ...rate, ...limitJson(rate) },
@@ -81,6 +82,6 @@ function detailsJson(step: StepNode): JsonFields {
   return 'max' in step ? { max: step.max, branches } : { branches }
 }
 
-function retryJson({ maxAttempts, maxDelayMs, maxDurationMs }: RetryPolicy): Json {
-  return { maxAttempts: bounded(maxAttempts), maxDelayMs, maxDurationMs }
+function retryJson({ maxAttempts, ...durations }: RetryPolicy): Json {
+  return { maxAttempts: bounded(maxAttempts), ...durations }
 }

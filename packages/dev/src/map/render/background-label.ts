@@ -41,7 +41,9 @@ export function describeSaga({ steps, declared }: SagaNode): readonly string[] {
 }
 
 /** Describes the limits of a job. */
-export function describeJob({ concurrency, rate, retry, timeoutMs }: JobNode): readonly string[] {
+export function describeJob(job: JobNode): readonly string[] {
+  const { concurrency, rate, retry, breaker, timeoutMs } = job
+  const delays = retry.delaysMs?.map(formatLongDuration).join(', ')
   const per = `per ${formatLongDuration(rate?.perMs ?? 0)}`
   const limits = [
     [concurrency.perInstance, 'at a time per instance'],
@@ -53,7 +55,11 @@ export function describeJob({ concurrency, rate, retry, timeoutMs }: JobNode): r
   return [
     ...limits.flatMap(([max, scope]) => (max === undefined ? [] : `${max} ${scope}`)),
     `${plural(retry.maxAttempts, 'attempt')} of up to ${formatLongDuration(timeoutMs)}`,
-  ]
+    delays && `retries after ${delays}`,
+    breaker &&
+      `breaker opens for ${formatLongDuration(breaker.cooldownMs)} after ${plural(breaker.failures, 'failure')}`,
+    job.hasOnFailed && 'has onFailed',
+  ].flatMap((each) => each || [])
 }
 
 /** Says what a step does: `call stock.reserve`, `for each item, at most 20`. */
