@@ -119,8 +119,8 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   }
   const drain = async (delayMs: number): Promise<void> => {
     await Promise.allSettled([shutdownDelay.wait(delayMs)])
-    topology.stop()
-    await drainAll(system, hosts, publicListener, listeners)
+    // Running jobs still make calls, and the same deploy may replace their callees.
+    await drainAll(system, hosts, publicListener, listeners).finally(() => topology.stop())
   }
   try {
     const gateway = createGateway({ ...system, services: localServices }, hosts, {
