@@ -40,7 +40,7 @@ export { database, eventually, Gate, log } from '../sagas/rig.ts'
 export const media = contract(
   'media',
   {},
-  { principal: z.object({ id: z.string(), tenant: z.string() }) },
+  { principal: z.object({ id: z.string(), tenant: z.string().optional() }) },
 )
 
 /** Options that most jobs in the tests share. */
