@@ -14,6 +14,7 @@ import {
   type ServiceHost,
 } from '../../packages/holdfast/src/host/index.ts'
 import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
+import { FEATURES } from '../../packages/holdfast/src/features/index.ts'
 import { readGauges } from '../../packages/holdfast/src/host/metrics/index.ts'
 import {
   applyPlan,
@@ -62,7 +63,7 @@ for (const engine of engines) {
         JSON.stringify({ plan, shares }),
       )
     assert.partialDeepStrictEqual(findings, [{ kind: 'hot-key', shard: 'c', canMovingHelp: false }])
-    const gauges = readGauges(tenants, [await cluster.host.inspect()])
+    const gauges = readGauges(tenants, [await cluster.host.inspect()], FEATURES)
     const ofThird = gauges.filter(({ labels }) => labels.shard === 'c')
     assert.equal(ofThird.find(({ metric }) => metric === 'shardBuckets')?.value, 1)
     assert.ok((ofThird.find(({ metric }) => metric === 'shardRate')?.value ?? 0) > 0)
