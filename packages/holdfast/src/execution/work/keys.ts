@@ -21,15 +21,15 @@ export function lockStatement(table: string, name: string): Statement {
   }
 }
 
-/** Ends a statement whose query `given` has scopes, and makes their postponed turns due. */
+/** Ends a statement whose query `given` has scopes, and makes their postponed turns due, in a shuffled order. */
 const wakeSql = (table: string): string => `
   woken as (
     update hf.${table}_key_turn set turn_at = clock_timestamp(), held_by = null where ctid = any(array(
       select location from given, lateral (select ctid as location from hf.${table}_key_turn where held_by = given.scope and turn_at > now()
         order by rank, turn_at limit ${WOKEN_MAX} for update skip locked) as held))
-    returning name, account, rank, turn_at, from_at)
+    returning name, account, rank, turn_at)
   insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
-  select name, account, rank, turn_at, max(turn_at) over () from woken order by from_at`
+  select name, account, rank, turn_at, max(turn_at) over () from woken order by hashtext(account || extract(epoch from turn_at))`
 
 /** The attempts with one key that have ended. */
 export interface KeyOutcomes {
