@@ -68,6 +68,9 @@ export function resolveQueueOptions(
   options: QueueOptions,
 ): QueueLimits & { readonly retry: RetryPolicy } {
   const { retry = {}, concurrency = {}, rate, breaker } = options
+  for (const [name, value] of Object.entries({ concurrency, rate, breaker }))
+    if (value !== undefined && Object(value) !== value)
+      throw invalidDeclaration(where, `${name} must be an object`)
   const { perInstance = 20 } = concurrency
   assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
   if (breaker !== undefined) {
