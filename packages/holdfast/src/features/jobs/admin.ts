@@ -73,7 +73,9 @@ function paramsOf({ name, id, status, tenant, error }: JobFilter): readonly unkn
   return [name, id, status, tenant, error].map((each) => each ?? null)
 }
 
-const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null)`
+// Another job may have taken the unique key of one that has failed.
+const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null and not exists (
+  select from (select unique_key as taken from hf.job where expires_at is null) as other where taken = unique_key offset 0))`
 const CAN_CANCEL = '(expires_at is null and not is_canceled)'
 
 // A retry after an outage must not send next month's reminders, so only an ID ends the first delay.
@@ -133,18 +135,18 @@ interface Batch {
   readonly until: string
 }
 
-// Another job may have taken the unique key of one that has failed.
-const RETRY = `${RETRY_SQL}, unique_key = case when expires_at is null then unique_key end`
+// Of several failed jobs with one unique key, only the latest gets it back.
+const RETRY = `${RETRY_SQL} from (select distinct on (slot) * from batch order by slot, enqueued_at desc) as batch`
 
 const UNTIL = 'coalesce($8::text::timestamptz, clock_timestamp())'
 
 const changeSql = (action: JobAction): string => `
   with batch as materialized (
-    select tenant, id, bucket from hf.job
+    select tenant, id, bucket, enqueued_at, coalesce(case status when 'failed' then unique_key end, id::text) as slot from hf.job
     where ${IS_SELECTED[action]} and ($6::text is null or (tenant, id) > ($6, $7::uuid)) and enqueued_at <= ${UNTIL}
     order by tenant, id limit ${BATCH_ROWS} for no key update),
   changed as (
-    update hf.job set ${action === 'retry' ? RETRY : CANCEL_SQL} from batch
+    update hf.job set ${action === 'retry' ? RETRY : `${CANCEL_SQL} from batch`}
     where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning 1)
   select (select count(*)::int from changed), count(*) over () = ${BATCH_ROWS} as "isFull", tenant, id, ${UNTIL}::text as until
   from batch order by tenant desc, id desc limit 1`
