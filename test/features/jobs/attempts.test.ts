@@ -56,31 +56,23 @@ for (const engine of engines) {
       assert.equal(keys.size, 1)
     })
 
-    test('each way of failing ends with its own error and number of attempts', async () => {
+    test('`fail`, and a `complete` that is not returned, fail the job at once', async () => {
       const encode = job(media, database, {
         ...defaults,
-        timeout: '50ms',
-        retry: { maxAttempts: 2, maxDelay: '10ms', maxDuration: '500ms' },
-        async run({ input, fail, retryAfter, complete, signal }) {
-          if (input === 'throw') throw new TypeError('broken')
+        run({ input, fail, complete }) {
           if (input === 'fail') return fail('no such file')
-          if (input === 'postpone') return retryAfter('20ms')
-          if (input === 'slow') await once(signal, 'abort')
           if (input === 'forget') complete(({ tx }) => log(tx, 'lost'))
           return undefined
         },
       })
       await using rig = await JobRig.open(engine, { jobs: [encode] })
-      for (const [input, failures, error] of [
-        ['throw', 2, /TypeError: broken/],
-        ['fail', 1, /^no such file$/],
-        ['postpone', 0, /retry.maxDuration/],
-        ['slow', 2, /`timeout`/],
-        ['forget', 1, /return complete/],
+      for (const [input, error] of [
+        ['fail', /^no such file$/],
+        ['forget', /return complete/],
       ] as const) {
         const found = await rig.until(encode, await rig.enqueue(encode, input), 'failed')
         assert.match(found.error ?? '', error)
-        assert.equal(found.failures, failures, input)
+        assert.equal(found.failures, 1, input)
       }
     })
 
@@ -130,55 +122,6 @@ for (const engine of engines) {
       gate.open()
       await rig.until(encode, id, 'canceled')
       assert.deepEqual(await rig.lines(), [])
-    })
-
-    test('a shutdown hands a job over with its last checkpoint, and does not count an attempt', async () => {
-      const encode = job(media, database, {
-        ...defaults,
-        retry: { maxAttempts: 1 },
-        checkpoint: z.string(),
-        result: z.string(),
-        async run({ signal, checkpoint, saveCheckpoint, attempt }) {
-          if (checkpoint !== undefined) return `${checkpoint} ${attempt}`
-          await once(signal, 'abort')
-          await saveCheckpoint('resumed')
-          return 'cut short'
-        },
-      })
-      await using rig = await JobRig.open(engine, { jobs: [encode] })
-      const id = await rig.enqueue(encode, '')
-      await eventually(() => rig.count('started') === 1)
-      await rig.stop()
-      await rig.addInstance({ jobs: [encode] })
-      assert.equal((await rig.until(encode, id)).result, 'resumed 1')
-    })
-
-    test('an input that a release cannot read parks that job alone, until a release can', async () => {
-      const old = job(media, database, { ...defaults, run() {} })
-      const next = { ...defaults, input: z.number(), version: 2, run() {} }
-      const broken = job(media, database, { ...next, upcast: { 1: (each) => each } })
-      const fixed = job(media, database, { ...next, upcast: { 1: Number } })
-      await using rig = await JobRig.open(engine, { jobs: [broken] })
-      const { id } = await rig.outside().enqueue(old, '7')
-      await rig.until(broken, await rig.enqueue(broken, 8))
-      assert.match((await rig.until(old, id, 'parked')).error ?? '', /does not match its schema/)
-      await rig.stop()
-      assert.ok(rig.count('parked') > 0)
-      await rig.addInstance({ jobs: [fixed] })
-      assert.equal((await rig.until(fixed, id)).failures, 0)
-    })
-
-    test("jobs that keep crashing are parked, and three of them stop only their own tenant's", async () => {
-      const encode = job(media, database, { ...defaults, run() {} })
-      await using rig = await JobRig.open(engine, { jobs: [encode] })
-      for (const input of 'abc') await rig.outside('evil').enqueue(encode, input, { delay: '1h' })
-      await rig.db.query(`update hf.job set status = 'running', crashes = 5`)
-      await rig.loseLeases()
-      await eventually(() => rig.count('parked') === 3)
-      const held = await rig.outside('evil').enqueue(encode, '', { delay: '100ms' })
-      const other = await rig.outside('acme').enqueue(encode, '', { delay: '200ms' })
-      await rig.until(encode, other.id, 'completed', 'acme')
-      assert.equal((await rig.outside('evil').get(encode, held.id))?.status, 'ready')
     })
   })
 }

@@ -1,0 +1,7 @@
+/**
+ * The kinds of work that have to follow the rules.
+ */
+import { jobDriver } from '../../features/jobs/driver.ts'
+import type { Driver } from './driver.ts'
+
+export const KINDS: readonly Driver[] = [jobDriver()]

@@ -1,0 +1,138 @@
+/**
+ * Several workers race with transactions that commit late, roll back and cancel, in real time.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { nodeWorld } from 'holdfast/node'
+import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
+import { eventually } from '../../features/sagas/rig.ts'
+import { postgres } from '../../support/databases.ts'
+import { byLevel } from '../../support/level.ts'
+import { ManualNetwork, ManualWorld } from '../../support/manual-world.ts'
+import type { Driver } from './driver.ts'
+import { KINDS } from './kinds.ts'
+import type { ModelLimits } from './model.ts'
+import { assertCovered, countTurns, log, range, readLog, startHost, tenant } from './rig.ts'
+
+const BATCHES = byLevel({ push: 20, full: 200 })
+const WORKERS = 3
+const ROLLBACK = new Error('rollback')
+const LIMITS: readonly ModelLimits[] = [
+  { perInstance: 4 },
+  { perInstance: 4, max: 5, maxPerKey: 1 },
+]
+
+/** Returns the committed items. A label is `account/key/number`. */
+async function produce(db: Database, kind: Driver, seed: number) {
+  const { random } = new ManualWorld({ seed })
+  const below = (count: number) => Math.floor(random.float() * count)
+  const committed: { label: string; id: string; mayBeCanceled: boolean }[] = []
+  for (const batch of range(BATCHES)) {
+    const user = tenant(`t${below(3)}`)
+    const items = range(1 + below(8)).map((n) => {
+      const key = `k${below(3)}`
+      return { label: `${user.tenant}/${key}/${seed}.${batch}.${n}`, key, priority: below(2) }
+    })
+    const ids = await db
+      .transaction({ timeoutMs: 60_000 }, async (tx) => {
+        const enqueued = await kind.enqueue(tx, items, user)
+        // The last batch commits behind the bounds of the workers' scans.
+        if (seed === 0 && batch === BATCHES - 1) return delay(3_500, enqueued)
+        await delay(below(60))
+        if (below(6) === 0) throw ROLLBACK
+        return enqueued
+      })
+      .catch((error: unknown) => (error === ROLLBACK ? [] : Promise.reject(error)))
+    for (const [n, id] of ids.entries()) {
+      const mayBeCanceled = below(8) === 0
+      committed.push({ label: items[n]?.label ?? '', id, mayBeCanceled })
+      if (mayBeCanceled)
+        await db.transaction({ timeoutMs: 60_000 }, (tx) =>
+          kind.cancel(tx, id, user).then(() => delay(below(20))),
+        )
+    }
+  }
+  return committed
+}
+
+for (const kind of KINDS)
+  for (const concurrency of LIMITS)
+    test(`each item of hf.${kind.table} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
+      await using pool = await postgres.fresh()
+      await using hosts = new AsyncDisposableStack()
+      const world = nodeWorld(new ManualNetwork())
+      const db = openDatabase(pool, world)
+      const { perInstance, max = Infinity, maxPerKey = Infinity } = concurrency
+      const running = new Set<string>()
+      const started: string[] = []
+      const exceeded: string[] = []
+      const telemetry: TelemetryEvent[] = []
+      // Frequent notifications make the workers claim at the same time.
+      const listen = (_: string, notify: () => void) => {
+        const timer = setInterval(notify, 100)
+        return () => clearInterval(timer)
+      }
+      for (const worker of range(WORKERS)) {
+        const service = kind.declare({
+          concurrency,
+          async run({ label }) {
+            const name = `${label}@${worker}`
+            started.push(label)
+            running.add(name)
+            const limits = {
+              '': max,
+              [label.slice(0, 3)]: 0.75 * max,
+              [label.slice(0, 6)]: maxPerKey,
+              [`@${worker}`]: perInstance,
+            }
+            for (const [part, limit] of Object.entries(limits))
+              if ([...running].filter((each) => each.includes(part)).length > limit)
+                exceeded.push(part)
+            await delay(started.length % 30)
+            running.delete(name)
+            return { commit: (tx) => log(tx, label) }
+          },
+        })
+        const host = await startHost(
+          service,
+          { world, connections: { ...pool, listen, close: async () => {} } },
+          telemetry,
+        )
+        hosts.defer(() => host.drain())
+      }
+
+      const produced = Promise.all(range(4).map((seed) => produce(db, kind, seed)))
+      while (await Promise.race([produced.then(() => false), delay(20, true)]))
+        await assertCovered(db, kind.table)
+      for (let left = Infinity; left > 0;) {
+        const before = left
+        left = await eventually(async () => {
+          await assertCovered(db, kind.table)
+          const { rowCount } = await db.query(
+            `select from hf.${kind.table} where expires_at is null`,
+          )
+          return rowCount < before && rowCount
+        })
+      }
+      await eventually(async () => (await countTurns(db, kind.table)) === 0)
+
+      const items = (await produced).flat()
+      const { rows } = await db.query<{ id: string }>(
+        `select id from hf.${kind.table} where status = 'canceled'`,
+      )
+      const canceled = new Set(rows.map(({ id }) => id))
+      const expected = items.filter(({ id, mayBeCanceled }) => !(mayBeCanceled && canceled.has(id)))
+      assert.deepEqual(
+        (await readLog(db)).toSorted(),
+        expected.map(({ label }) => label).toSorted(),
+      )
+      assert.equal(new Set(started).size, started.length)
+      assert.deepEqual(exceeded, [])
+      assert.ok(canceled.size > 0)
+      assert.deepEqual(
+        telemetry.filter((each) => /deadlock/i.test(JSON.stringify(each))),
+        [],
+      )
+    })

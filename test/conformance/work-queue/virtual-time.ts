@@ -1,0 +1,156 @@
+/**
+ * One clock for processes and their database, on either engine, which only the test advances.
+ *
+ * Statements, including migrations, read a sequence instead of the server's clock. Each call of
+ * `clock_timestamp()` takes a microsecond, so what happens later still has a later time.
+ */
+import assert from 'node:assert/strict'
+import type { World } from '../../../packages/holdfast/src/base/world/index.ts'
+import type { Connection, ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
+import { ManualWorld, settle } from '../../support/manual-world.ts'
+
+const START_MS = 1_700_000_000_000
+
+/** More round trips than this at one moment are a busy loop. */
+const ROUND_TRIPS_MAX = 20_000
+
+const atMicros = (micros: string): string =>
+  `to_timestamp(${START_MS / 1_000}) + ${micros} * interval '1 microsecond'`
+
+/** A setting keeps `now()` constant until the end of the transaction. */
+const NOW = `coalesce(nullif(current_setting('virtual.now', true), ''), set_config('virtual.now', pg_sequence_last_value('virtual.micros')::text, true))::bigint`
+
+const SETUP = `create schema virtual; create sequence virtual.micros; select nextval('virtual.micros');
+  create function virtual.now() returns timestamptz language plpgsql stable as $$ begin return ${atMicros(NOW)}; end $$;
+  create function virtual.clock_timestamp() returns timestamptz language plpgsql as $$ begin return ${atMicros(`nextval('virtual.micros')`)}; end $$`
+
+const rewrite = (text: string): string =>
+  text.replaceAll(/\b(?:now|clock_timestamp)\(\)/g, 'virtual.$&')
+
+/** What one process sees. */
+export interface VirtualProcess {
+  readonly world: World
+  readonly connections: ConnectionPool
+  /** While it is set, the process's timers do not fire, and it receives no notifications. */
+  isFrozen: boolean
+  /** While it is set, the process gets this error instead of a connection. */
+  outage: Error | undefined
+}
+
+interface Callback {
+  readonly process: VirtualProcess
+  readonly run: () => void
+}
+
+/** The clock. Call `install` first. */
+export class VirtualTime {
+  nowMs = 0
+  roundTrips = 0
+  readonly #pool: ConnectionPool
+  readonly #manual = new ManualWorld()
+  readonly #timers = new Set<Callback & { readonly atMs: number }>()
+  readonly #listeners = new Set<Callback>()
+  readonly #pending = new Set<Promise<unknown>>()
+
+  constructor(pool: ConnectionPool) {
+    this.#pool = pool
+  }
+
+  get wallMs(): number {
+    return START_MS + this.nowMs
+  }
+
+  install(): Promise<void> {
+    return this.#script(SETUP)
+  }
+
+  createProcess(): VirtualProcess {
+    const process: VirtualProcess = {
+      isFrozen: false,
+      outage: undefined,
+      world: {
+        random: this.#manual.random,
+        network: this.#manual.network,
+        clock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
+        timers: {
+          after: (ms, run) => register(this.#timers, { process, run, atMs: this.nowMs + ms }),
+        },
+      },
+      connections: {
+        exclusive: false,
+        acquire: async () => {
+          if (process.outage !== undefined) throw process.outage
+          return this.#wrap(await this.#track(this.#pool.acquire(60_000)))
+        },
+        listen: (_, run) => register(this.#listeners, { process, run }),
+        close: async () => {},
+      },
+    }
+    return process
+  }
+
+  /** Notifies all listeners, and settles. */
+  notify(): Promise<void> {
+    for (const { process, run } of this.#listeners) if (!process.isFrozen) run()
+    return this.settle()
+  }
+
+  /** Waits until all processes wait for the clock or for the test. */
+  async settle(): Promise<void> {
+    const limit = this.roundTrips + ROUND_TRIPS_MAX
+    for (let before = -1; before !== this.roundTrips;) {
+      before = this.roundTrips
+      assert.ok(before < limit, 'a worker is in a busy loop')
+      await Promise.allSettled(this.#pending)
+      await settle()
+      for (const timer of this.#timers) {
+        if (timer.atMs > this.nowMs || timer.process.isFrozen) continue
+        this.#timers.delete(timer)
+        timer.run()
+        before = -1
+      }
+    }
+  }
+
+  /** Jumps ahead by `ms`, `times` times. Timers fire only at the end of a jump. */
+  async advance(ms: number, times = 1): Promise<void> {
+    for (let jump = 0; jump < times; jump += 1) {
+      await this.#script(
+        `select setval('virtual.micros', nextval('virtual.micros') + ${Math.ceil(ms * 1_000)})`,
+      )
+      this.nowMs += ms
+      await this.settle()
+    }
+  }
+
+  async #script(text: string): Promise<void> {
+    const connection = await this.#pool.acquire(60_000)
+    await connection.script(text).finally(() => connection.release({ broken: false }))
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    this.roundTrips += 1
+    this.#pending.add(work)
+    return work.finally(() => this.#pending.delete(work))
+  }
+
+  #wrap(connection: Connection): Connection {
+    const runPipelined = connection.runPipelined?.bind(connection)
+    return {
+      query: (text, ...rest) => this.#track(connection.query(rewrite(text), ...rest)),
+      script: (text) => this.#track(connection.script(rewrite(text))),
+      runPipelined:
+        runPipelined &&
+        ((statements, results) => {
+          const rewritten = statements.map((each) => ({ ...each, text: rewrite(each.text) }))
+          return this.#track(runPipelined(rewritten, results))
+        }),
+      release: (options) => connection.release(options),
+    }
+  }
+}
+
+function register<T>(set: Set<T>, member: T): () => void {
+  set.add(member)
+  return () => void set.delete(member)
+}

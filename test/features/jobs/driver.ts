@@ -1,0 +1,81 @@
+/**
+ * Lets the suites of the work queue run on jobs.
+ */
+import { contract, job, service, sql } from 'holdfast'
+import { jobsIn } from 'holdfast/node'
+import { z } from 'zod'
+import { changeJobs } from '../../../packages/holdfast/src/features/jobs/admin.ts'
+import type { Driver, Work } from '../../conformance/work-queue/driver.ts'
+
+const principal = z.object({ id: z.string(), tenant: z.string().optional() })
+const media = contract('media', {}, { principal })
+const database = sql({ migrations: new URL('./', import.meta.url) })
+const Input = z.object({ label: z.string(), key: z.string() })
+
+type Mode = 'ignore' | 'replace'
+
+/** Declares a job for the code that enqueues it. Limits are up to the declaration of the worker. */
+export function referTo(name = 'main', hasKey = true, onDuplicate: Mode = 'ignore') {
+  return job(media, database, {
+    name,
+    input: Input,
+    onDuplicate,
+    ...(hasKey && { key: ({ key }) => key, rate: { maxPerKey: 1, per: '1h' } }),
+    run() {},
+  })
+}
+
+function declareJob(name: string, work: Work, onDuplicate: Mode) {
+  const { run, onFailed, unreadable, ...options } = work
+  return job(media, database, {
+    ...options,
+    name,
+    input: Input,
+    checkpoint: z.string(),
+    onDuplicate,
+    ...(unreadable !== undefined && {
+      version: 2,
+      upcast: { 1: (old) => (Input.parse(old).label === unreadable ? {} : old) },
+    }),
+    ...(onFailed && { onFailed: ({ tx, input, error }) => onFailed(tx, input.label, error) }),
+    async run(context) {
+      const { input, checkpoint, saveCheckpoint, complete, retryAfter } = context
+      const useSignal = () => context.signal
+      const ending = await run({ label: input.label, checkpoint, saveCheckpoint, useSignal })
+      if (ending === 'done') return undefined
+      // The job declares no result.
+      if (ending === 'unstorable') return 1 as never
+      if (ending instanceof Error) throw ending
+      if ('retryAfter' in ending) return retryAfter(ending.retryAfter)
+      return complete(async ({ tx }) => void (await ending.commit(tx)))
+    },
+  })
+}
+
+/** Returns the driver for jobs with this `onDuplicate`. */
+export function jobDriver(mode: Mode = 'ignore'): Driver {
+  return {
+    table: 'job',
+    overrideTarget: 'media#main',
+    declare: (work) =>
+      service(media, database, {
+        handlers: {},
+        jobs: ['main', 'other'].map((name) => declareJob(name, work, mode)),
+      }),
+    async enqueue(tx, items, user, name) {
+      const enqueued = await jobsIn(tx, { principal: user && { ...user } }).enqueueMany(
+        referTo(name, items[0]?.key !== undefined, mode),
+        items.map(({ label, key = '', ...options }) => ({ input: { label, key }, ...options })),
+      )
+      return enqueued.map(({ id }) => id)
+    },
+    cancel: (tx, id, user) => jobsIn(tx, { principal: user && { ...user } }).cancel(referTo(), id),
+    retry: (db, id) =>
+      changeJobs(
+        db,
+        'retry',
+        { name: 'main', id, status: undefined, tenant: undefined, error: undefined },
+        { actor: 'test' },
+      ),
+  }
+}
