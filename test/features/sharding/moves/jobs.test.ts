@@ -1,0 +1,73 @@
+/**
+ * Tests that ready jobs, the rates of their keys and their recent starts move with their bucket.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { command, contract, job, service, sharded, sql, system } from 'holdfast'
+import { z } from 'zod'
+import { assertCovered } from '../../../conformance/work-queue/rig.ts'
+import { eventually } from './rig.ts'
+import { openOnServers } from './servers.ts'
+import { BUCKETS, type WalletSystem } from './system.ts'
+
+const Owner = z.object({ owner: z.string() })
+const wallets = contract('wallets', {
+  enqueue: command({ input: Owner }),
+  setRate: command({ input: Owner.extend({ key: z.string(), max: z.int() }) }),
+})
+const migrations = new URL('./', import.meta.url)
+const byOwner = ({ input }: { readonly input: z.infer<typeof Owner> }) => input.owner
+
+function declare(shards: readonly string[]): WalletSystem {
+  const tables = { entries: 'owner', wallets: 'owner' }
+  const database = sharded(sql({ migrations }), { tables, buckets: BUCKETS, shards })
+  const notify = job(wallets, database, {
+    name: 'notify',
+    input: Owner,
+    key: ({ owner }) => owner,
+    shardBy: byOwner,
+    rate: { maxPerKey: 100, per: '1d' },
+    run() {},
+  })
+  const services = {
+    audit: service(contract('audit', {}), sql({ migrations }), { handlers: {} }),
+    wallets: service(wallets, database, {
+      jobs: [notify],
+      shardBy: { enqueue: byOwner, setRate: byOwner },
+      handlers: {
+        enqueue: async ({ input, jobs }) => void (await jobs.enqueue(notify, input)),
+        setRate: ({ input: { key, max }, jobs }) => jobs.setRate(notify, key, { max, per: '1d' }),
+      },
+    }),
+  }
+  return {
+    ...services,
+    system: system('bank', { services: Object.values(services) }),
+    sharding: database.sharding,
+  }
+}
+
+const IS_AT_REST = `select exists (select from hf.job_key_turn where held_by is not null)
+  and not exists (select from hf.job_key_turn where held_by is null) and not exists (select from hf.job where status = 'running')`
+
+for (const method of ['held', 'logical'] as const)
+  test(`after a ${method} move, ready jobs get their turns at the rate that was set`, async () => {
+    await using rig = await openOnServers(2, { declare })
+    const owner = rig.ownerIn(1)
+    const countCompleted = async (shard: string) => {
+      await assertCovered(rig.shard(shard), 'job')
+      await eventually(async () => (await rig.column(shard, IS_AT_REST))[0] === true)
+      return (await rig.column(shard, `select id from hf.job where status = 'completed'`)).length
+    }
+    await assert.rejects(rig.call('setRate', { owner, key: rig.ownerIn(2), max: 1 }))
+    await rig.call('setRate', { owner, key: owner, max: 2 })
+    for (let count = 0; count < 6; count += 1) await rig.call('enqueue', { owner })
+    assert.equal(await countCompleted('a'), 2)
+
+    await rig.move({ buckets: [1], to: 'b', method })
+
+    assert.equal(await countCompleted('b'), 2)
+    assert.deepEqual(await rig.column('a', 'select max from hf.job_rate'), [])
+    await rig.call('setRate', { owner, key: owner, max: 5 })
+    assert.equal(await countCompleted('b'), 5)
+  })
