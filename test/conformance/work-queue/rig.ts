@@ -3,6 +3,7 @@
  * that they can, so a test can also assert that something has not started.
  */
 import assert from 'node:assert/strict'
+import { AsyncResource } from 'node:async_hooks'
 import { type Service, system } from 'holdfast'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
@@ -177,6 +178,15 @@ export class WorkRig implements AsyncDisposable {
     await this.enqueue(items.map((item) => ({ ...item, delay: '1h' })))
     await this.db.query(`update ${table} set tenant = key, account = key, status = 'ready',
       wake_at = wake_at - interval '1 hour' where status = 'scheduled'`)
+  }
+
+  /** Keeps a transaction open during `meanwhile`, and rolls it back if that throws. It needs PostgreSQL. */
+  whileOpen(
+    work: (tx: Executor) => Promise<unknown>,
+    meanwhile: () => Promise<void>,
+  ): Promise<void> {
+    const outside = AsyncResource.bind(meanwhile)
+    return this.db.transaction({ timeoutMs: MINUTE }, (tx) => work(tx).then(outside))
   }
 
   async end(label: string, ending: Ending = 'done'): Promise<void> {

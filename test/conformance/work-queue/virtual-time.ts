@@ -12,7 +12,7 @@ import { ManualWorld, settle } from '../../support/manual-world.ts'
 const START_MS = 1_700_000_000_000
 
 /** More round trips than this at one moment are a busy loop. */
-const ROUND_TRIPS_MAX = 20_000
+const ROUND_TRIPS_MAX = 10_000
 
 const atMicros = (micros: string): string =>
   `to_timestamp(${START_MS / 1_000}) + ${micros} * interval '1 microsecond'`

@@ -62,6 +62,20 @@ for (const engine of engines)
       rig.assertStarted('a3')
     })
 
+    if (engine.isConcurrent)
+      test('a worker does not spin on the turn that an open transaction has woken', async () => {
+        await using rig = await open()
+        await rig.enqueue(keyed('a1 a2 a3'))
+        await rig.time.advance(59 * SECOND)
+        await rig.whileOpen(
+          (tx) => jobsIn(tx).setRate(referTo(), 'a', { max: 3, per: '1h' }),
+          () => rig.time.advance(2 * SECOND),
+        )
+        rig.assertStarted('a1 a2')
+        await rig.time.advance(SECOND)
+        rig.assertStarted('a3')
+      })
+
     test('each tenant has its own rates, and users without one share theirs', async () => {
       await using rig = await open()
       await setRate(rig, { max: 1, per: '1h' }, tenant('slow', 'bob'))

@@ -183,14 +183,16 @@ for (const engine of engines)
         test(`a joined job does not start until the transaction ${end}`, async () => {
           await using rig = await WorkRig.open(engine, driver, {}, 0)
           await start(rig)
-          await rig.db
-            .transaction({ timeoutMs: 60_000 }, async (tx) => {
-              await driver.enqueue(tx, unique('new'))
-              await rig.addWorker()
-              await rig.time.advance(2 * SECOND, 3)
-              rig.assertStarted('')
-              if (end === 'rolls back') throw BROKEN
-            })
+          await rig
+            .whileOpen(
+              (tx) => driver.enqueue(tx, unique('new')),
+              async () => {
+                await rig.addWorker()
+                await rig.time.advance(2 * SECOND, 3)
+                rig.assertStarted('')
+                if (end === 'rolls back') throw BROKEN
+              },
+            )
             .catch((error: unknown) => assert.equal(error, BROKEN))
           await finishAll(rig)
           rig.assertStarted(mode === 'replace' && end === 'commits' ? 'new' : 'old')
@@ -200,11 +202,13 @@ for (const engine of engines)
         test(`a follow-up runs last if the earlier attempt ends during its transaction: ${String(ending)}`, async () => {
           await using rig = await open()
           await start(rig)
-          await rig.db.transaction({ timeoutMs: 60_000 }, async (tx) => {
-            await driver.enqueue(tx, unique('new'))
-            await rig.end('old', ending)
-            await rig.time.advance(2 * SECOND, 3)
-          })
+          await rig.whileOpen(
+            (tx) => driver.enqueue(tx, unique('new')),
+            async () => {
+              await rig.end('old', ending)
+              await rig.time.advance(2 * SECOND, 3)
+            },
+          )
           await finishAll(rig)
           assert.equal(rig.takeStarted().at(-1), 'new')
         })
