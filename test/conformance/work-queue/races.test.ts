@@ -57,6 +57,12 @@ async function produce(db: Database, kind: Driver, seed: number) {
   return committed
 }
 
+// Frequent notifications make the workers claim at the same time.
+const listen = (_: string, notify: () => void) => {
+  const timer = setInterval(notify, 100)
+  return () => clearInterval(timer)
+}
+
 for (const kind of KINDS)
   for (const concurrency of LIMITS)
     test(`each item of hf.${kind.table} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
@@ -69,11 +75,6 @@ for (const kind of KINDS)
       const started: string[] = []
       const exceeded: string[] = []
       const telemetry: TelemetryEvent[] = []
-      // Frequent notifications make the workers claim at the same time.
-      const listen = (_: string, notify: () => void) => {
-        const timer = setInterval(notify, 100)
-        return () => clearInterval(timer)
-      }
       for (const worker of range(WORKERS)) {
         const service = kind.declare({
           concurrency,

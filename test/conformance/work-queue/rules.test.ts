@@ -218,26 +218,27 @@ function limits(open: Open): void {
       range(100).map((n) => ({ label: `backlog${n}`, key: 'k' })),
       { id: 'evil' },
     )
-    const waiting = new Set(range(20).map((n) => `k${n}`))
-    for (const id of waiting) await rig.enqueue(keyed(id), { id })
+    const unserved = new Set(range(20).map((n) => `k${n}`))
+    for (const id of unserved) await rig.enqueue(keyed(id), { id })
     await rig.addWorker()
-    for (let starts = 0; waiting.size > 0; starts += 1) {
-      assert.ok(starts < 60, `${waiting.size} users are still waiting`)
+    for (let starts = 0; unserved.size > 0; starts += 1) {
+      assert.ok(starts < 60, `${unserved.size} users are still waiting`)
       const [label = '', ...more] = rig.takeStarted()
       assert.deepEqual(more, [])
-      waiting.delete(label)
+      unserved.delete(label)
       await rig.end(label)
     }
   })
 }
 
+const openBreaker = async (rig: WorkRig): Promise<void> => {
+  await rig.enqueue(keyed('a1 a2'))
+  for (const label of rig.takeStarted()) await rig.end(label, BROKEN)
+  await rig.enqueue(keyed('a3 a4 a5 a6'))
+}
+
 function breakers(open: Open, { table }: Driver): void {
   const work = { breaker: { failures: 2, cooldown: '10m' }, retry: ['1d'] } as const
-  const openBreaker = async (rig: WorkRig): Promise<void> => {
-    await rig.enqueue(keyed('a1 a2'))
-    for (const label of rig.takeStarted()) await rig.end(label, BROKEN)
-    await rig.enqueue(keyed('a3 a4 a5 a6'))
-  }
 
   test('a key that keeps failing gets one attempt per cooldown, until one succeeds', async () => {
     await using rig = await open(work, 2)

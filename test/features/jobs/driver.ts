@@ -4,6 +4,7 @@
 import { contract, job, service, sql } from 'holdfast'
 import { jobsIn } from 'holdfast/node'
 import { z } from 'zod'
+import type { Executor } from '../../../packages/holdfast/src/db/index.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/admin.ts'
 import type { Driver, Work } from '../../conformance/work-queue/driver.ts'
 
@@ -12,6 +13,7 @@ const media = contract('media', {}, { principal })
 const database = sql({ migrations: new URL('./', import.meta.url) })
 const Input = z.object({ label: z.string(), key: z.string() })
 
+type Entry = z.infer<typeof Input>
 type Mode = 'ignore' | 'replace'
 
 /** Declares a job for the code that enqueues it. Limits are up to the declaration of the worker. */
@@ -20,7 +22,7 @@ export function referTo(name = 'main', hasKey = true, onDuplicate: Mode = 'ignor
     name,
     input: Input,
     onDuplicate,
-    ...(hasKey && { key: ({ key }) => key, rate: { maxPerKey: 1, per: '1h' } }),
+    ...(hasKey && { key: ({ key }: Entry) => key, rate: { maxPerKey: 1, per: '1h' } }),
     run() {},
   })
 }
@@ -35,9 +37,12 @@ function declareJob(name: string, work: Work, onDuplicate: Mode) {
     onDuplicate,
     ...(unreadable !== undefined && {
       version: 2,
-      upcast: { 1: (old) => (Input.parse(old).label === unreadable ? {} : old) },
+      upcast: { 1: (old: unknown) => (Input.parse(old).label === unreadable ? {} : old) },
     }),
-    ...(onFailed && { onFailed: ({ tx, input, error }) => onFailed(tx, input.label, error) }),
+    ...(onFailed && {
+      onFailed: ({ tx, input, error }: { tx: Executor; input: Entry; error: string }) =>
+        onFailed(tx, input.label, error),
+    }),
     async run(context) {
       const { input, checkpoint, saveCheckpoint, complete, retryAfter } = context
       const useSignal = () => context.signal

@@ -26,7 +26,7 @@ interface Case {
 }
 
 const start = (rig: WorkRig) => rig.enqueue(unique('old'))
-const startAnd = (next: Case['arrange']) => (rig: WorkRig) => start(rig).then(() => next(rig))
+const startAnd = (change: Case['arrange']) => (rig: WorkRig) => start(rig).then(() => change(rig))
 const inBoth = (...expected: Case['ignore']) => ({ ignore: expected, replace: expected })
 
 const CASES: Readonly<Record<string, Case>> = {
