@@ -13,14 +13,18 @@ import {
   serviceContextOf,
 } from '../../../packages/holdfast/src/host/index.ts'
 import {
-  OVERRIDE_OPERATIONS,
+  overrideOperations,
   type OverrideResults,
 } from '../../../packages/holdfast/src/host/overrides/operations.ts'
+import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
 import type { JobRig } from '../jobs/rig.ts'
 
 type Results = ScheduleResults & OverrideResults
 
-const OPERATIONS: AdminOperations<Results> = { ...SCHEDULE_OPERATIONS, ...OVERRIDE_OPERATIONS }
+const OPERATIONS: AdminOperations<Results> = {
+  ...SCHEDULE_OPERATIONS,
+  ...overrideOperations(FEATURES),
+}
 
 /** Runs one action. */
 export async function operate<Name extends keyof Results>(

@@ -7,6 +7,7 @@ import {
   describeLimits,
   describeSelector,
   NO_EXPIRY_MS,
+  FEATURES,
   listOverrideTargets,
   type ServiceSnapshot,
 } from 'holdfast/internal'
@@ -51,7 +52,7 @@ export function listTargets(system: System): OverrideTarget[] {
 
 function buildTargets(system: System): OverrideTarget[] {
   return system.services
-    .flatMap((service) => listOverrideTargets(service))
+    .flatMap((service) => listOverrideTargets(service, FEATURES))
     .map(
       ({
         service,

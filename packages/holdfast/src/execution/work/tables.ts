@@ -5,6 +5,7 @@
  */
 import { BUCKET_COLUMN } from '../../db/index.ts'
 import { IS_LIKELY_CAUSE_SQL, RANK_SQL } from './crashes.ts'
+import { MAY_BE_STUCK_SQL } from './measure.ts'
 
 /** The columns by which the queue schedules an item. */
 export const WORK_COLUMNS: string = `
@@ -26,6 +27,7 @@ export const WORK_COLUMNS: string = `
   enqueued_at    timestamptz not null default clock_timestamp(),
   started_at     timestamptz,
   retrying_since timestamptz,
+  setback_at     timestamptz,
   retried_ms     float8 not null default 0,
   retention_ms   float8 not null default 0,
   expires_at     timestamptz,
@@ -52,11 +54,15 @@ const addTurnsSql = (table: string, items: string): string => `
   select name, account, rank, moment, moment from added group by 1, 2, 3 order by min(id)`
 
 /** Returns the SQL that completes a table with `WORK_COLUMNS`. */
-export const workTablesSql = (table: string): string => `
+export const workTablesSql = (table: string): string =>
+  itemsSql(table) + turnsSql(table) + limitsSql(table)
+
+const itemsSql = (table: string): string => `
 alter table hf.${table} set ${VACUUM_OFTEN};
 create index ${table}_ready   on hf.${table} (name, account, ${RANK_SQL}, key, wake_at, id) where status = 'ready';
 create index ${table}_timer   on hf.${table} (status, name, wake_at) where status in ('scheduled', 'blocked', 'running', 'parked', 'failed');
 create index ${table}_suspect on hf.${table} (crashes) where ${IS_LIKELY_CAUSE_SQL};
+create index ${table}_stuck   on hf.${table} (name, (setback_at - retrying_since) desc, retrying_since) where ${MAY_BE_STUCK_SQL};
 create index ${table}_expiry  on hf.${table} (expires_at) where expires_at is not null;
 comment on column hf.${table}.tenant         is 'Tenant of the principal, or empty. It decides who can read the row';
 comment on column hf.${table}.account        is 'The tenant, or else the user, or empty. Accounts take turns';
@@ -67,9 +73,12 @@ comment on column hf.${table}.owner          is 'ID of the claim that holds the 
 comment on column hf.${table}.wake_at        is 'When the item is due, when it became ready, or when its lease expires';
 comment on column hf.${table}.started_at     is 'Start of the latest attempt';
 comment on column hf.${table}.retrying_since is 'First setback since the last progress';
+comment on column hf.${table}.setback_at     is 'Latest setback';
 comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
 comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
+`
 
+const turnsSql = (table: string): string => `
 -- Only the scans in the order of turns say "id > 0", so no other statement can be planned with their indexes.
 create table hf.${table}_account_turn (${TURN_COLUMNS},
   primary key (name, account, turn_at, id)
@@ -106,7 +115,9 @@ create trigger work_updated after update on hf.${table}
 create trigger work_copied after insert on hf.${table}
   for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
 alter table hf.${table} enable always trigger work_updated, enable replica trigger work_copied;
+`
 
+const limitsSql = (table: string): string => `
 create table hf.${table}_start (
   owner      text not null,
   position   int not null,

@@ -136,13 +136,13 @@ const CANCEL_RETRYING = `
 // The microseconds keep the order of a backfill. A job inherits the error of the one that it replaces, so
 // that the alerts see for how long the schedule has been failing.
 const ENQUEUE = `
-  insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket, account, error, retrying_since)
+  insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket, account, error, retrying_since, setback_at)
   select name, tenant, given.id, 'ready', key, version, input,
     context || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
     now() + ordinality * interval '1 microsecond', $2::float8, bucket, coalesce(nullif(tenant, ''), context->'principal'->>'id', ''), replaced.*
   from rows from (json_to_recordset($1::text::json) as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text, replaces uuid)) with ordinality as given
     join hf.job_schedule as stored on stored.ctid = location
-    left join lateral (select job.error, retrying_since from ${LAST_JOB} and replaces is not null offset 0) as replaced on true`
+    left join lateral (select job.error, retrying_since, setback_at from ${LAST_JOB} and replaces is not null offset 0) as replaced on true`
 
 /** Enqueues jobs with the input, the principal and the bucket of their schedules. */
 export async function enqueueSlots(

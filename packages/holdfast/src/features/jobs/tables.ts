@@ -23,6 +23,7 @@ create table hf.job (${WORK_COLUMNS},
 );
 ${workTablesSql('job')}
 create unique index job_unique on hf.job (unique_key, (started_at is null)) where ${HAS_UNIQUE_KEY};
+create index job_history on hf.job (unique_key, enqueued_at) where unique_key is not null and enqueued_at is not null;
 comment on table  hf.job             is 'One row per job, until its retention ends';
 comment on column hf.job.unique_key  is 'Hash of the unique key and its scope';
 comment on column hf.job.context     is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
