@@ -134,6 +134,7 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
           afterCommit: (callback) => tx.afterCommit(callback),
           frameworkQuery: (text, params) => tx.frameworkQuery(text, params),
           frameworkQueryAll: (all) => tx.frameworkQueryAll(all),
+          frameworkDefer: (statement) => tx.frameworkDefer(statement),
           savepoint: (inside) => tx.savepoint(inside),
           restart: () => {
             early.length = 0

@@ -122,6 +122,7 @@ const transaction: Transaction = {
   afterCommit: unsupported,
   frameworkQuery: unsupported,
   frameworkQueryAll: unsupported,
+  frameworkDefer: unsupported,
   savepoint: unsupported,
   restart: unsupported,
 }

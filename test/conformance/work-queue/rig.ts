@@ -11,7 +11,7 @@ import {
   type Executor,
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
-import { RANK_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
+import { RANK_SQL } from '../../../packages/holdfast/src/execution/work/crashes.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
 import { appendStatement } from '../../../packages/holdfast/src/host/overrides/store.ts'
 import type { OverrideLimits } from '../../../packages/holdfast/src/policy/index.ts'

@@ -127,6 +127,7 @@ const noSql: Database = {
       afterCommit: unsupported,
       frameworkQuery: unsupported,
       frameworkQueryAll: unsupported,
+      frameworkDefer: unsupported,
       savepoint: unsupported,
       restart: unsupported,
     }),

@@ -60,7 +60,8 @@ for (const isAnalyzed of [false, true]) {
       return value
     }
     const readPage = async (fromMs: number) =>
-      (await readTurns(db, 'job', [{ name: 'encode', count: 3, fromMs }], -100))[0] ?? assert.fail()
+      (await readTurns(db, 'job', [{ name: 'encode', count: 3, busy: [], fromMs }], -100))[0] ??
+      assert.fail()
     const runTwoJobs = async (): Promise<void> => {
       const { timersFromMs } = await poll(db, 'job', SWEEP)
       const { fromMs } = await readPage(0)

@@ -162,6 +162,17 @@ for (const engine of engines)
         rig.assertStarted('old new new')
       })
 
+      test('an operator cannot undo a later job by retrying a failed one', async () => {
+        await using rig = await open()
+        await start(rig)
+        await rig.end('old', 'unstorable')
+        await rig.enqueue(unique('new'))
+        await finishAll(rig)
+        await driver.retry(rig.db)
+        await finishAll(rig)
+        rig.assertStarted('old new')
+      })
+
       test('a job that is parked for its onFailed is followed, and still runs onFailed', async () => {
         let isBroken = true
         await using rig = await WorkRig.open(engine, driver, {
