@@ -79,7 +79,14 @@ export function jobDriver(mode: Mode = 'ignore'): Driver {
       changeJobs(
         db,
         'retry',
-        { name: 'main', id, status: undefined, tenant: undefined, error: undefined },
+        {
+          name: 'main',
+          id,
+          status: undefined,
+          tenant: undefined,
+          error: undefined,
+          thresholds: '{}',
+        },
         { actor: 'test' },
       ),
   }
