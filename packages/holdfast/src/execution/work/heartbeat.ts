@@ -14,9 +14,6 @@ const IDLE_MS = 60_000
 const RENEW_AFTER_MS = 1_500
 const TIMEOUT = { timeoutMs: 3_000 }
 
-/** A live worker renews its leases within this time after the database has returned. */
-export const RENEWAL_MS_MAX = 5_000
-
 /** A lease that has not been confirmed for this long is about to expire. */
 export const UNCONFIRMED_MS_MAX: number = LEASE_MS - 500
 

@@ -8,6 +8,9 @@ import type { Lease, Outcome } from './kind.ts'
 /** How long a lease lasts after its last renewal. */
 export const LEASE_MS = 15_000
 
+/** A live worker renews its leases within this time after the database has returned. */
+export const RENEWAL_MS_MAX = 5_000
+
 /** Returns the assignment that renews the lease of `row` for a number of milliseconds in SQL. */
 export function renewSql(row: string, ms: string = `${LEASE_MS}`): string {
   return `wake_at = greatest(${row}.wake_at, ${inMs(ms)})`
