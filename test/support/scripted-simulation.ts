@@ -1,0 +1,91 @@
+/**
+ * Runs a system with one service in virtual time, while a script causes deploys, outages and locks at exact moments.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { System } from 'holdfast'
+import type { SimulateOptions, WorkloadContext } from 'holdfast-dev/sim'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import {
+  createConnectionPool,
+  type DatabaseServer,
+} from '../../packages/dev/src/sim/database/server.ts'
+import { runAs } from '../../packages/dev/src/sim/kernel/current-process.ts'
+import type { Process } from '../../packages/dev/src/sim/kernel/process.ts'
+import type { RunControls } from '../../packages/dev/src/sim/run/driver.ts'
+import { simulateEach } from '../../packages/dev/src/sim/run/simulate.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+
+/** What a script can do. Node's timers use virtual time in it. */
+export class ScriptedCluster {
+  readonly workload: WorkloadContext
+  readonly server: DatabaseServer
+  /** The script's own connections. */
+  readonly db: Database
+  readonly #cluster: RunControls['cluster']
+
+  constructor({ cluster }: RunControls, workload: WorkloadContext) {
+    const [server] = cluster.servers.values()
+    const client = cluster.processes.find(({ name }) => name === 'client')?.alive
+    assert.ok(server && client)
+    this.workload = workload
+    this.server = server
+    this.db = openDatabase(createConnectionPool(server, client), client.world)
+    this.#cluster = cluster
+  }
+
+  instance(index: number): Process {
+    return this.#cluster.services[index] ?? assert.fail(`there is no instance ${index}`)
+  }
+
+  /** Shuts an instance down gracefully. */
+  async stop(index: number): Promise<void> {
+    const running = this.#findRunning(index) ?? assert.fail(`instance ${index} is not running`)
+    await runAs(running.incarnation, () => running.stop())
+    await sleep(1)
+    this.instance(index).crash('stopped')
+  }
+
+  async start(index: number): Promise<void> {
+    this.instance(index).start()
+    while (this.#findRunning(index) === undefined) await sleep(100)
+  }
+
+  /** Breaks all connections, and accepts none until `during` has finished. */
+  async restartDatabase(during: () => Promise<unknown>): Promise<void> {
+    this.server.disconnectAll()
+    await during()
+    this.server.acceptConnections()
+  }
+
+  #findRunning(index: number) {
+    const { alive } = this.instance(index)
+    return this.#cluster.listRunning().find(({ incarnation }) => incarnation === alive)
+  }
+}
+
+/** Fails if the script throws, or if one of the simulator's own checks fails. */
+export async function runScript(
+  system: System,
+  options: SimulateOptions,
+  script: (cluster: ScriptedCluster) => Promise<void>,
+): Promise<void> {
+  let controls: RunControls | undefined
+  let finished: Promise<void> | undefined
+  const [result] = await simulateEach(system, {
+    seeds: 1,
+    faults: [],
+    ...options,
+    postgres: openPgliteMemory,
+    connectionsMax: 100,
+    driver: (run) => {
+      controls = run
+      return { intercept: (_, inner) => inner, onTelemetry: () => {} }
+    },
+    workload: (workload) =>
+      (finished = script(new ScriptedCluster(controls ?? assert.fail(), workload))),
+  })
+  // The script's own error has a stack and a diff.
+  if (result?.violations[0]?.kind === 'workload-error') await finished
+  assert.deepEqual([result?.violations, result?.unconfirmed], [[], []])
+}
