@@ -10,6 +10,7 @@ const State = z.object({ id: z.string() })
 
 export const work = contract('work', {
   nap: command({ input: Naps }),
+  index: command({ input: z.object({ ms: z.int() }) }),
   send: command({ input: z.object({ to: z.array(z.string()) }) }),
   start: command({ input: z.object({ id: z.enum(['billing', 'batch']) }) }),
 })
@@ -42,6 +43,16 @@ const send = job(work, database, {
   key: (to) => to,
   rate: { max: 3, maxPerKey: 2, per: '1h' },
   run: ({ id, complete }) => complete(({ tx }) => record(tx, id)),
+})
+
+const index = job(work, database, {
+  name: 'index',
+  input: z.int(),
+  run: async ({ id, input: ms, complete }) => {
+    if (ms < 0) throw new Error('the index is down')
+    await sleep(ms)
+    return complete(({ tx }) => record(tx, id))
+  },
 })
 
 const billing = saga(work, database, {
@@ -84,10 +95,12 @@ const batch = saga(work, database, {
 })
 
 const workService = service(work, database, {
-  jobs: [nap, send],
+  jobs: [nap, send, index],
   sagas: [billing, item, batch],
   handlers: {
     nap: async ({ jobs, input }) => void (await jobs.enqueue(nap, input)),
+    index: async ({ jobs, input }) =>
+      void (await jobs.enqueue(index, input.ms, { uniqueKey: 'all' })),
     send: async ({ jobs, input }) => {
       for (const to of input.to) await jobs.enqueue(send, to, { delay: '1h' })
     },

@@ -3,7 +3,9 @@ import { after, beforeEach, suite, test } from 'node:test'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { jobSystem, work } from '../sim/job-system.ts'
 
-const app = await startTestSystem(jobSystem)
+const app = await startTestSystem(jobSystem, {
+  allow: { errors: [{ operation: 'work#index', error: /is down/ }] },
+})
 const client = app.client(work)
 const countFinished = async (): Promise<number> =>
   (await app.sql('work')`select id from seen`).length
@@ -16,6 +18,26 @@ suite('jobs in the test kit', () => {
     await client.nap({ count: 2, ms: 1_000 })
     await app.settle()
     assert.equal(await countFinished(), 1)
+  })
+
+  test('settle waits for a job that follows another with its unique key', async () => {
+    await client.index({ ms: 20_000 })
+    await app.advance('1s')
+    await client.index({ ms: 0 })
+    await app.settle()
+    assert.equal(await countFinished(), 2)
+  })
+
+  test('settle reports a job that always throws, and advance uses up its attempts', async () => {
+    await client.index({ ms: -1 })
+    await assert.rejects(
+      app.settle(),
+      /is retrying its function .*the index is down.*use `advance`/,
+    )
+    await app.advance('2d')
+    assert.deepEqual(await app.sql('work')`select status, failures from hf.job`, [
+      { status: 'failed', failures: 45 },
+    ])
   })
 
   test('advance skips the sleep of a job while another waits for its slot', async () => {

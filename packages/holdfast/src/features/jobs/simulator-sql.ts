@@ -11,6 +11,8 @@ import {
   SCOPE_SQL,
   setStatusSql,
 } from '../../execution/work/index.ts'
+import type { Job } from '../../model/index.ts'
+import { JOB_TABLE } from './worker.ts'
 
 /** Returns the SQL for the time from which a scope has fewer than `max` starts, or for null. */
 function selectWindowEnd(scope: string, max: number): string {
@@ -30,8 +32,22 @@ function selectRateEnd(limits: readonly Limits[]): string {
 }
 
 /**
+ * Rounds a long backoff up, within the range of its jitter. Jobs that keep failing are then due together, and
+ * leave idle time to skip. Otherwise a few dozen of them would keep a run busy for a whole day.
+ */
+function selectRoundedRetry(jobs: readonly Job[]): string {
+  const limits = jobs.flatMap(({ name, retry }) =>
+    retry.delaysMs ? [] : `when '${name}' then ${retry.maxDelayMs / 1_000}`,
+  )
+  return `(select least(date_bin(backoff / 4, wake_at, 'epoch') + backoff / 4, started_at + backoff)
+    from make_interval(secs => least(2 ^ least(failures - 1, 30), case name when '' then 0 ${limits.join(' ')} else 0 end)) as backoff
+    where status = 'scheduled' and backoff > '2 minutes' and wake_at >= started_at + backoff / 2)`
+}
+
+/**
  * The jobs that have not finished. A worker claims a job as soon as it can, so one that stays ready
- * beside a running one is waiting for a slot, and has no time of its own.
+ * beside a running one is waiting for a slot, and has no time of its own. Neither has one
+ * that another job still blocks.
  */
 export const JOB_DUE_WORK: DueWork = {
   table: 'hf.job',
@@ -43,11 +59,13 @@ export const JOB_DUE_WORK: DueWork = {
     return `
       with running as materialized (select name from hf.job where status = 'running')
       select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
-        greatest(wake_at, rate_end) as due_at, case when status = 'running' then id end as running_job,
+        greatest(wake_at, rate_end, ${selectRoundedRetry(jobs)}) as due_at,
+        status = 'blocked' as is_awaited, case when status = 'running' then id end as running_job,
         'saga ' || (parent->>'name') || ' ' || (parent->>'id') as parent
       from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
       where expires_at is null and ${isOwnedSql()} and (status <> 'ready' or rate_end is not null
-        or not exists (select from running where running.name = job.name or job.crashes > 1))`
+        or not exists (select from running where running.name = job.name or job.crashes > 1))
+        and (status <> 'blocked' or not (select ${JOB_TABLE.isBlockedSql} from (select job.*) as item))`
   },
 }
 

@@ -124,11 +124,11 @@ export class BackgroundWork {
     if (cluster.services.some(hasConnection)) return undefined
     const work = findUnfinishedWork(cluster, network.describeInFlight(), [])
     if (work === undefined) return undefined
-    const timers = this.#timers.list().flatMap(({ name, atUs, isRunning }) => {
+    const timers = this.#timers.list().flatMap(({ name, atUs, isRunning, isAwaited }) => {
       if (isSettling && isRunning) return `${name} is running`
       if (isSettling && this.#retrying.has(name) && atUs < Infinity)
         return `${name} is retrying ${this.#retrying.get(name)}`
-      return atUs <= scheduler.nowUs ? `${name} is unfinished` : []
+      return atUs <= scheduler.nowUs || (isSettling && isAwaited) ? `${name} is unfinished` : []
     })
     return [...work.pending, ...timers]
   }

@@ -28,7 +28,8 @@ export interface DurableTimer {
   readonly slotMs: number
   /** True for a job whose attempt is alive. `atUs` is then the attempt's next timer. */
   readonly isRunning: boolean
-  /** See `DueWork.query` for these three. */
+  /** See `DueWork.query` for these four. */
+  readonly isAwaited: boolean
   readonly isFallback: boolean
   readonly isEndless: boolean
   readonly parent: string | undefined
@@ -94,7 +95,7 @@ export class DurableTimers {
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
         (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms, optional.*
       from (${query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
-        as optional(running_job text, is_fallback boolean, is_endless boolean, parent text)
+        as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text)
       order by name, due_at`)
     const running = this.#jobs.listDueTimes()
     return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail, parent, ...row }) => ({
@@ -108,6 +109,7 @@ export class DurableTimers {
       isRecurring: recurring !== undefined,
       slotMs: Number(slotMs),
       isRunning: running.has(String(row['running_job'])),
+      isAwaited: row['is_awaited'] === true,
       isFallback: row['is_fallback'] === true,
       isEndless: row['is_endless'] === true,
       parent: typeof parent === 'string' ? parent : undefined,
