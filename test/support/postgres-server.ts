@@ -12,6 +12,8 @@ export interface PostgresServer {
   /** The URL of its maintenance database. */
   readonly url: string
   readonly pid: number
+  /** Shuts the server down, and starts it again when `during` has finished. */
+  restart(during: () => Promise<unknown>): Promise<void>
   stop(): Promise<void>
 }
 
@@ -77,6 +79,28 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
   await directory.initialize('data', 'password')
   const port = await freePorts(1)
   const flags = [...SETTINGS, `port=${port}`, ...settings].flatMap((setting) => ['-c', setting])
+  let server = await launch(directory, flags)
+  return {
+    url: `postgres://postgres:${PASSWORD}@127.0.0.1:${port}/postgres`,
+    get pid() {
+      return server.pid
+    },
+    async restart(during) {
+      await server.stop()
+      await during()
+      server = await launch(directory, flags)
+    },
+    async stop() {
+      await server.stop()
+      await directory.remove()
+    },
+  }
+}
+
+async function launch(
+  directory: PostgresDirectory,
+  flags: readonly string[],
+): Promise<Pick<PostgresServer, 'pid' | 'stop'>> {
   // Not through pg_ctl, whose server would survive Ctrl-C.
   const server = spawn(join(directory.bin, 'postgres'), ['-D', 'data', ...flags], {
     ...directory.options,
@@ -89,7 +113,6 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
     process.off('exit', shutDown)
     shutDown()
     await exited
-    await directory.remove()
   }
 
   let log = ''
@@ -107,13 +130,10 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
   clearTimeout(timer)
   if (!isReady || server.pid === undefined) {
     await stop()
+    await directory.remove()
     throw new Error(`PostgreSQL did not start:\n${log}`)
   }
-  return {
-    url: `postgres://postgres:${PASSWORD}@127.0.0.1:${port}/postgres`,
-    pid: server.pid,
-    stop,
-  }
+  return { pid: server.pid, stop }
 }
 
 function unprivilegedId(flag: '-u' | '-g'): number {

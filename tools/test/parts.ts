@@ -3,7 +3,7 @@
 /** A file belongs to the first part that matches it. */
 const PATTERNS = {
   chaos: /^test\/(chaos|stress)\//,
-  failures: /^(test\/(failures|combined)|examples)\//,
+  failures: /^(test\/(failures|combined|week)|examples)\//,
   features: /^(test|packages\/holdfast\/src)\/features\//,
   adapters: /^(test\/conformance|packages\/holdfast\/src\/adapters)\//,
   core: /^(test\/(core|golden)|packages\/holdfast)\//,

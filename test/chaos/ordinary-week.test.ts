@@ -1,0 +1,80 @@
+/** The ordinary week of `test/week` on real processes and PostgreSQL, with each incident shortened to seconds. */
+import assert from 'node:assert/strict'
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { test, type TestContext } from 'node:test'
+import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
+import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { eventually } from '../features/jobs/rig.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
+import { startPostgres } from '../support/postgres-server.ts'
+import { Vendor } from '../week/vendor.ts'
+import { Week } from '../week/week.ts'
+
+async function serveVendor(t: TestContext, vendor: Vendor): Promise<string> {
+  const port = await freePorts(1)
+  const server = createServer((request, response) => {
+    const [, kind = '', item = ''] = request.url?.split('/') ?? []
+    vendor.receive({ kind, item }).then(
+      () => response.end(),
+      (error: unknown) => response.writeHead(503).end(String(error)),
+    )
+  })
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  t.after(() => {
+    vendor.state = 'up'
+    server.close().closeAllConnections()
+  })
+  return `http://127.0.0.1:${port}`
+}
+
+async function startInstance(t: TestContext, databaseUrl: string, vendorUrl: string) {
+  const child = fork(new URL('../week/process.ts', import.meta.url), [vendorUrl], {
+    execArgv: [...NODE_FLAGS],
+    env: {
+      ...process.env,
+      DATABASE_URL_OFFICE: databaseUrl,
+      PORT: '0',
+      HOLDFAST_LOG_OUTPUT: 'none',
+    },
+  })
+  t.after(() => child.kill('SIGKILL'))
+  const exited = once(child, 'exit')
+  const [origin] = await Promise.race([once(child, 'message'), exited])
+  assert.ok(typeof origin === 'string', 'the instance did not start')
+  return { child, exited, origin }
+}
+
+test('in an ordinary week, nothing runs twice, no tenant starves, and only the bad item remains', async (t) => {
+  const postgres = await startPostgres()
+  const db = openDatabase(connectPostgres({ url: postgres.url }), nodeWorld(httpNetwork()))
+  t.after(() => db.close().finally(() => postgres.stop()))
+  const vendor = new Vendor()
+  const vendorUrl = await serveVendor(t, vendor)
+  const start = () => startInstance(t, postgres.url, vendorUrl)
+  const instances = await Promise.all([start(), start()])
+  await new Week({
+    db,
+    vendor,
+    durationsMs: { slowCall: 4_000, restart: 2_000, lock: 6_000, outage: 2_000, night: 0 },
+    async submit(tenant, items) {
+      await eventually(async () => {
+        const response = await fetch(`${instances[0].origin}/items`, {
+          method: 'POST',
+          headers: { 'content-type': 'application/json', 'x-api-key': tenant },
+          body: JSON.stringify({ items }),
+        })
+        assert.ok(response.ok || response.status >= 500, await response.text())
+        return response.ok
+      })
+    },
+    async deploy(index) {
+      instances[index]?.child.kill('SIGTERM')
+      assert.deepEqual(await instances[index]?.exited, [0, null])
+      instances[index] = await start()
+    },
+    restartDatabase: (during) => postgres.restart(during),
+  }).run()
+})

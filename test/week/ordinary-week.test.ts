@@ -1,0 +1,39 @@
+/** The ordinary week of `week.ts` at its full length, in virtual time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runScript } from '../support/scripted-simulation.ts'
+import { createWeekSystem, office } from './system.ts'
+import { Vendor } from './vendor.ts'
+import { Week } from './week.ts'
+
+const HOUR_MS = 3_600_000
+
+test('in an ordinary week, nothing runs twice, no tenant starves, and only the bad item needs an operator', async () => {
+  const vendor = new Vendor()
+  const system = createWeekSystem((kind, item) => vendor.receive({ kind, item }))
+  const options = {
+    instances: { office: 2 },
+    allow: { errors: [{ operation: 'office#deliver', error: /the vendor has rejected/ }] },
+  }
+  await runScript(system, options, async (cluster) => {
+    const bad = await new Week({
+      db: cluster.db,
+      vendor,
+      durationsMs: {
+        slowCall: 20_000,
+        restart: 5_000,
+        lock: 30_000,
+        outage: HOUR_MS,
+        night: 24 * HOUR_MS,
+      },
+      submit: (tenant, items) =>
+        cluster.workload.client(office, { principal: { id: 'ada', tenant } }).submit({ items }),
+      async deploy(instance) {
+        await cluster.stop(instance)
+        await cluster.start(instance)
+      },
+      restartDatabase: (during) => cluster.restartDatabase(during),
+    }).run()
+    assert.ok(bad.every(({ hasGivenUp }) => hasGivenUp))
+  })
+})

@@ -1,0 +1,194 @@
+/**
+ * An ordinary week: what happens to every system in production, and what must hold afterward.
+ *
+ * `ordinary-week.test.ts` runs it in virtual time, and its namesake in `test/chaos` on real processes.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { byLevel } from '../support/level.ts'
+import { withTableLock } from '../support/table-lock.ts'
+import { KINDS } from './system.ts'
+import { BAD_ITEM, type Delivery, type Vendor } from './vendor.ts'
+
+const TENANTS = 1_000
+const IMPORT_ITEMS = byLevel({ push: 500, full: 5_000 })
+
+/** More than the slots of one instance, so that both have work. */
+const BATCH_TENANTS = 30
+
+const OUTAGE_TENANTS = byLevel({ push: 4, full: 12 })
+const POLL_MS = 250
+const POLLS_MAX = 600
+
+/** Two instances of the system and their database. */
+export interface Deployment {
+  readonly db: Database
+  readonly vendor: Vendor
+  /** `night` is the quiet time after each day's incident. */
+  readonly durationsMs: Readonly<
+    Record<'slowCall' | 'restart' | 'lock' | 'outage' | 'night', number>
+  >
+  submit(tenant: string, items: string[]): Promise<void>
+  /** Stops an instance gracefully, and starts its replacement. */
+  deploy(instance: number): Promise<void>
+  /** Keeps the database down until `during` has finished. */
+  restartDatabase(during: () => Promise<unknown>): Promise<void>
+}
+
+/** An item that has not succeeded. */
+export interface Unfinished {
+  readonly item: string
+  readonly error: string | null
+  readonly hasGivenUp: boolean
+}
+
+const names = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, index) => `${prefix}-${index}`)
+
+const itemsOf = (deliveries: Iterable<Delivery>, kind: string): string[] =>
+  [...deliveries].filter((each) => each.kind === kind).map(({ item }) => item)
+
+/** Waits until a condition holds for every kind of work. */
+async function until(
+  what: string,
+  isDone: (kind: string) => boolean | Promise<boolean>,
+): Promise<void> {
+  for (const kind of Object.keys(KINDS))
+    for (let polls = 0; !(await isDone(kind)); polls += 1) {
+      assert.ok(polls < POLLS_MAX, `${kind}: gave up waiting until ${what}`)
+      await sleep(POLL_MS)
+    }
+}
+
+/** The script and its checks. */
+export class Week {
+  readonly #deployment: Deployment
+  readonly #goodItems: string[] = []
+
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment
+  }
+
+  /** Returns the state of the bad item in each kind of work. */
+  async run(): Promise<readonly Unfinished[]> {
+    const deployment = this.#deployment
+    const { db, durationsMs } = deployment
+    const days = [
+      () => this.#importBesideTenants(),
+      () => this.#deploy(0),
+      () => this.#disrupt('restart', (during) => deployment.restartDatabase(during)),
+      () => this.#disrupt('lock', (during) => withTableLock(db, 'delivered', during)),
+      () => this.#loseVendor(),
+      () => this.#deploy(1),
+      () => this.#submitForEachTenant('sunday', BATCH_TENANTS),
+    ]
+    await deployment.submit('tenant-0', [BAD_ITEM])
+    for (const day of days) {
+      await day()
+      await sleep(durationsMs.night)
+      await this.#assertEachDeliveredOnce()
+    }
+    return this.#assertOnlyBadItemRemains()
+  }
+
+  /** The import arrives first. Each tenant waits for a turn of it, and not for all of it. */
+  async #importBesideTenants(): Promise<void> {
+    const { vendor } = this.#deployment
+    vendor.state = 'slow'
+    await this.#submit('importer', names('import', IMPORT_ITEMS))
+    await this.#submitForEachTenant('monday', TENANTS)
+    vendor.state = 'up'
+    await this.#assertEachDeliveredOnce()
+    for (const kind of Object.keys(KINDS)) {
+      const last = itemsOf(vendor.accepted, kind).findLastIndex((item) => item.startsWith('monday'))
+      const ahead = last + 1 - TENANTS
+      assert.ok(ahead < 250, `${kind}: a tenant has waited for ${ahead} items of the import`)
+    }
+  }
+
+  async #deploy(instance: number): Promise<void> {
+    const { vendor, durationsMs } = this.#deployment
+    await this.#startSlowCalls(`deploy-${instance}`)
+    await Promise.all([
+      this.#deployment.deploy(instance),
+      sleep(durationsMs.slowCall).then(() => (vendor.state = 'up')),
+    ])
+  }
+
+  /** Lets functions succeed while they cannot commit. */
+  async #disrupt(name: 'restart' | 'lock', disrupt: Deployment['restartDatabase']): Promise<void> {
+    const { vendor, durationsMs } = this.#deployment
+    await this.#startSlowCalls(name)
+    await disrupt(async () => {
+      vendor.state = 'up'
+      await until('the calls have returned', () => vendor.waiting.size === 0)
+      await sleep(durationsMs[name])
+    })
+  }
+
+  async #loseVendor(): Promise<void> {
+    const { vendor, durationsMs } = this.#deployment
+    vendor.state = 'down'
+    await this.#submitForEachTenant('outage', OUTAGE_TENANTS)
+    await until('an item has failed', (kind) => itemsOf(vendor.rejected, kind).includes('outage-0'))
+    await sleep(durationsMs.outage)
+    vendor.state = 'up'
+  }
+
+  async #startSlowCalls(prefix: string): Promise<void> {
+    const { vendor } = this.#deployment
+    vendor.state = 'slow'
+    await this.#submitForEachTenant(prefix, BATCH_TENANTS)
+    await until(
+      'all calls have started',
+      (kind) => itemsOf(vendor.waiting, kind).length >= BATCH_TENANTS,
+    )
+  }
+
+  async #submitForEachTenant(prefix: string, tenants: number): Promise<void> {
+    for (const [index, item] of names(prefix, tenants).entries())
+      await this.#submit(`tenant-${index}`, [item])
+  }
+
+  async #submit(tenant: string, items: string[]): Promise<void> {
+    this.#goodItems.push(...items)
+    await this.#deployment.submit(tenant, items)
+  }
+
+  async #assertEachDeliveredOnce(): Promise<void> {
+    const { db, vendor } = this.#deployment
+    const total = this.#goodItems.length
+    const readCommitted = async (kind: string): Promise<string[]> =>
+      itemsOf((await db.query<Delivery>('select kind, item from delivered')).rows, kind)
+    await until('every item is sent', (kind) => itemsOf(vendor.accepted, kind).length >= total)
+    await until(
+      'every item is committed',
+      async (kind) => (await readCommitted(kind)).length >= total,
+    )
+    for (const kind of Object.keys(KINDS)) {
+      this.#assertOnce(`${kind}: not sent exactly once`, itemsOf(vendor.accepted, kind))
+      this.#assertOnce(`${kind}: not committed exactly once`, await readCommitted(kind))
+    }
+  }
+
+  #assertOnce(problem: string, items: readonly string[]): void {
+    const groups = Map.groupBy(items, (item) => item)
+    const wrong = this.#goodItems.filter((item) => groups.get(item)?.length !== 1)
+    assert.ok(wrong.length === 0, `${problem}: ${wrong.join(', ')}`)
+  }
+
+  async #assertOnlyBadItemRemains(): Promise<readonly Unfinished[]> {
+    const all: Unfinished[] = []
+    for (const query of Object.values(KINDS)) {
+      const { rows } = await this.#deployment.db.query<Unfinished>(query)
+      assert.deepEqual(
+        rows.map(({ item }) => item),
+        [BAD_ITEM],
+      )
+      assert.match(rows[0]?.error ?? '', /the vendor has rejected/)
+      all.push(...rows)
+    }
+    return all
+  }
+}
