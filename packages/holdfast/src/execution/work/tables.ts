@@ -5,6 +5,7 @@
  */
 import { BUCKET_COLUMN } from '../../db/index.ts'
 import { IS_LIKELY_CAUSE_SQL, RANK_SQL } from './crashes.ts'
+import { MAY_BE_STUCK_SQL } from './measure.ts'
 
 /** The columns by which the queue schedules an item. */
 export const WORK_COLUMNS: string = `
@@ -26,6 +27,7 @@ export const WORK_COLUMNS: string = `
   enqueued_at    timestamptz not null default clock_timestamp(),
   started_at     timestamptz,
   retrying_since timestamptz,
+  setback_at     timestamptz,
   retried_ms     float8 not null default 0,
   retention_ms   float8 not null default 0,
   expires_at     timestamptz,
@@ -57,6 +59,7 @@ alter table hf.${table} set ${VACUUM_OFTEN};
 create index ${table}_ready   on hf.${table} (name, account, ${RANK_SQL}, key, wake_at, id) where status = 'ready';
 create index ${table}_timer   on hf.${table} (status, name, wake_at) where status in ('scheduled', 'blocked', 'running', 'parked', 'failed');
 create index ${table}_suspect on hf.${table} (crashes) where ${IS_LIKELY_CAUSE_SQL};
+create index ${table}_stuck   on hf.${table} (name, (setback_at - retrying_since) desc, retrying_since) where ${MAY_BE_STUCK_SQL};
 create index ${table}_expiry  on hf.${table} (expires_at) where expires_at is not null;
 comment on column hf.${table}.tenant         is 'Tenant of the principal, or empty. It decides who can read the row';
 comment on column hf.${table}.account        is 'The tenant, or else the user, or empty. Accounts take turns';
@@ -67,6 +70,7 @@ comment on column hf.${table}.owner          is 'ID of the claim that holds the 
 comment on column hf.${table}.wake_at        is 'When the item is due, when it became ready, or when its lease expires';
 comment on column hf.${table}.started_at     is 'Start of the latest attempt';
 comment on column hf.${table}.retrying_since is 'First setback since the last progress';
+comment on column hf.${table}.setback_at     is 'Latest setback';
 comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
 comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
 

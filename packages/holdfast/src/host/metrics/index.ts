@@ -5,13 +5,11 @@ export { Inspector } from './inspector.ts'
 export { COUNT_MAX, measureDatabase } from './measure-database.ts'
 export { judgeEvent } from './objective-events.ts'
 export { classifyRequest } from './request-outcome.ts'
-export { JOB_STATES } from './snapshot.ts'
 export type {
   DatabaseSnapshot,
   DirectorySnapshot,
   FollowerSnapshot,
   TopicSnapshot,
-  JobCounts,
   ServiceSnapshot,
   ShardSnapshot,
   StreamCounts,
@@ -27,7 +25,7 @@ export {
   prometheusName,
   toAttributes,
 } from './definitions.ts'
-export { type GaugeValue, readGauges } from './gauges.ts'
+export { type GaugeReader, type GaugeValue, readGauges } from './gauges.ts'
 export { MemorySink, type StoredSeries } from './memory-sink.ts'
 export { createRecorder } from './recorder.ts'
 export type { MetricSink } from './series.ts'
