@@ -50,7 +50,10 @@ async function startInstance(t: TestContext, databaseUrl: string, vendorUrl: str
 test('in an ordinary week, nothing runs twice, no tenant starves, and only the bad item remains', async (t) => {
   const postgres = await startPostgres()
   const db = openDatabase(connectPostgres({ url: postgres.url }), nodeWorld(httpNetwork()))
-  t.after(() => db.close().finally(() => postgres.stop()))
+  t.after(async () => {
+    await db.close()
+    await postgres.stop()
+  })
   const vendor = new Vendor()
   const vendorUrl = await serveVendor(t, vendor)
   const start = () => startInstance(t, postgres.url, vendorUrl)

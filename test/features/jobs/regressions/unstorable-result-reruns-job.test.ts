@@ -52,13 +52,16 @@ test('an invalid option of complete fails its job at once', async () => {
     ...defaults,
     run: ({ complete }) => complete(() => {}, { timeout: '2m' }),
   })
-  const script = async (rig: SimulatedJobs): Promise<void> => {
-    await rig.enqueue([0])
-    await sleep(3_000)
-    assert.equal(
-      await rig.count(`status = 'failed' and failures = 1 and error like '%60 seconds%'`),
-      1,
-    )
-  }
-  await simulateJobs(send, script, INVALID)
+  await simulateJobs(
+    send,
+    async (rig) => {
+      await rig.enqueue([0])
+      await sleep(3_000)
+      assert.equal(
+        await rig.count(`status = 'failed' and failures = 1 and error like '%60 seconds%'`),
+        1,
+      )
+    },
+    INVALID,
+  )
 })
