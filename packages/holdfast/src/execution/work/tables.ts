@@ -54,7 +54,10 @@ const addTurnsSql = (table: string, items: string): string => `
   select name, account, rank, moment, moment from added group by 1, 2, 3 order by min(id)`
 
 /** Returns the SQL that completes a table with `WORK_COLUMNS`. */
-export const workTablesSql = (table: string): string => `
+export const workTablesSql = (table: string): string =>
+  itemsSql(table) + turnsSql(table) + limitsSql(table)
+
+const itemsSql = (table: string): string => `
 alter table hf.${table} set ${VACUUM_OFTEN};
 create index ${table}_ready   on hf.${table} (name, account, ${RANK_SQL}, key, wake_at, id) where status = 'ready';
 create index ${table}_timer   on hf.${table} (status, name, wake_at) where status in ('scheduled', 'blocked', 'running', 'parked', 'failed');
@@ -73,7 +76,9 @@ comment on column hf.${table}.retrying_since is 'First setback since the last pr
 comment on column hf.${table}.setback_at     is 'Latest setback';
 comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
 comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
+`
 
+const turnsSql = (table: string): string => `
 -- Only the scans in the order of turns say "id > 0", so no other statement can be planned with their indexes.
 create table hf.${table}_account_turn (${TURN_COLUMNS},
   primary key (name, account, turn_at, id)
@@ -110,7 +115,9 @@ create trigger work_updated after update on hf.${table}
 create trigger work_copied after insert on hf.${table}
   for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
 alter table hf.${table} enable always trigger work_updated, enable replica trigger work_copied;
+`
 
+const limitsSql = (table: string): string => `
 create table hf.${table}_start (
   owner      text not null,
   position   int not null,

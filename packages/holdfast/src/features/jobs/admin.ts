@@ -92,7 +92,9 @@ function paramsOf({ name, id, status, tenant, error, thresholds }: JobFilter): r
   return [name, id, status, tenant, error, thresholds].map((each) => each ?? null)
 }
 
-const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null or ${IS_BREAKER_OPEN})`
+// A retry must not overlap a later job with its unique key, or undo its work.
+const IS_SUPERSEDED = `exists (select from hf.job as later where unique_key = job.unique_key and enqueued_at > job.enqueued_at and status <> 'canceled' offset 0)`
+const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null and not ${IS_SUPERSEDED} or ${IS_BREAKER_OPEN})`
 const CAN_CANCEL = '(expires_at is null and not is_canceled)'
 
 // A retry after an outage must not send next month's reminders, so only an ID ends the first delay.
@@ -108,7 +110,7 @@ const LIST_SQL = `
     case when status in ('scheduled', 'ready', 'parked') then ${epochMs(`greatest(wake_at, case when ${IS_BREAKER_OPEN} then ${COOLDOWN_END} end)`)} end as "dueAtMs",
     case when ${IS_STUCK} then ${epochMs('retrying_since')} end as "stuckSinceMs", ${IS_BREAKER_OPEN} as "isBreakerOpen",
     ${CAN_RETRY} as "canRetry", ${CAN_CANCEL} as "canCancel"
-  from (select * from hf.job where ${MATCHES} and ($7::uuid is null or id < $7) order by id desc limit $8) as page`
+  from (select * from hf.job where ${MATCHES} and ($7::uuid is null or id < $7) order by id desc limit $8) as job`
 
 /** Returns the newest jobs. It reads all that match, because an index would slow down every job. */
 export async function findJobs(
@@ -153,9 +155,6 @@ interface Batch {
   readonly until: string
 }
 
-// Another job may have taken the unique key of one that has failed.
-const RETRY = `${RETRY_SQL}, unique_key = case when expires_at is null then unique_key end`
-
 const UNTIL = 'coalesce($9::text::timestamptz, clock_timestamp())'
 
 const changeSql = (action: JobAction): string => `
@@ -164,7 +163,7 @@ const changeSql = (action: JobAction): string => `
     where ${IS_SELECTED[action]} and ($7::text is null or (tenant, id) > ($7, $8::uuid)) and enqueued_at <= ${UNTIL}
     order by tenant, id limit ${BATCH_ROWS} for no key update),
   changed as (
-    update hf.job set ${action === 'retry' ? RETRY : CANCEL_SQL} from batch
+    update hf.job set ${action === 'retry' ? RETRY_SQL : CANCEL_SQL} from batch
     where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning scope),
   cooled as (
     update hf.job_breaker set retry_at = now() where ${action === 'retry'} and scope in (
