@@ -2,8 +2,9 @@
  * Runs a system with one service in virtual time, while a script causes deploys, outages and locks at exact moments.
  */
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { System } from 'holdfast'
+import { HoldfastError, type System } from 'holdfast'
 import type { SimulateOptions, WorkloadContext } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import {
@@ -51,8 +52,17 @@ export class ScriptedCluster {
     while (this.#findRunning(index) === undefined) await sleep(100)
   }
 
-  /** Breaks all connections, and accepts none until `during` has finished. */
+  /** Breaks all connections, and refuses new ones until `during` has finished. */
   async restartDatabase(during: () => Promise<unknown>): Promise<void> {
+    const acquire = mock.method(this.server, 'acquire', () => {
+      throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the connection was refused' })
+    })
+    await this.isolateDatabase(during)
+    acquire.mock.restore()
+  }
+
+  /** Like `restartDatabase`, but attempts to connect get no response. */
+  async isolateDatabase(during: () => Promise<unknown>): Promise<void> {
     this.server.disconnectAll()
     await during()
     this.server.acceptConnections()

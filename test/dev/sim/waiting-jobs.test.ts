@@ -1,4 +1,4 @@
-/** Jobs that wait for a long time do not use up a run's limits. Each test sets a limit that shows this with few jobs. */
+/** Jobs that wait for a long time do not use up a run's limits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
@@ -19,19 +19,21 @@ test('jobs that always throw share their waits', async () => {
     full: { jobs: 50, maxAttempts: 45 },
   })
   let runs = 0
+  const lateMinutes: number[] = []
   const send = job(mail, database, {
     ...defaults,
     retry: { maxAttempts },
-    run() {
+    run({ attempt }) {
       runs += 1
+      if (attempt > 13) lateMinutes.push(Math.round(Date.now() / 60_000))
       throw new Error('rejected')
     },
   })
   await simulateJobs(send, (rig) => rig.enqueue(range(jobs)), {
     allowed: /rejected/,
-    maxTimerWaits: byLevel({ push: 45, full: 1_000 }),
   })
   assert.equal(runs, jobs * maxAttempts)
+  assert.ok(new Set(lateMinutes).size < lateMinutes.length / 2, String(lateMinutes))
 })
 
 test('a job that is blocked for days needs no waits of its own', async () => {

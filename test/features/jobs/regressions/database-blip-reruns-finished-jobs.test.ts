@@ -49,6 +49,9 @@ for (const seconds of [2, 11, 40])
   test(`jobs that end in an outage of ${seconds} seconds run once`, () =>
     assertEachRunsOnce(({ cluster }) => cluster.restartDatabase(() => sleep(seconds * 1_000))))
 
+test('jobs that end while the database does not respond run once', () =>
+  assertEachRunsOnce(({ cluster }) => cluster.isolateDatabase(() => sleep(40_000))))
+
 for (const table of ['log', 'hf.job'])
   test(`jobs that end while ${table} is locked for longer than a lease run once`, () =>
     assertEachRunsOnce(({ cluster }) => withTableLock(cluster.db, table, () => sleep(20_000))))
