@@ -150,11 +150,12 @@ export class WorkRig implements AsyncDisposable {
     this.running.clear()
   }
 
-  /** Kills all workers, and starts one when their leases have expired. */
+  /** Kills all workers, starts one when their leases have expired, and waits until it may take them over. */
   async crash(): Promise<void> {
     this.kill()
     await this.time.advance(16 * SECOND)
     await this.addWorker()
+    await this.time.advance(5 * SECOND)
   }
 
   /** Asks all workers to stop. */
