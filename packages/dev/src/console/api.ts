@@ -851,9 +851,8 @@ export interface Schedule {
   readonly cron: string
   readonly timeZone: string
   readonly nextAtMs: number | null
-  /** The most recent slot that committed. */
+  /** The most recent slot that was enqueued. */
   readonly lastAtMs: number | null
-  readonly attempts: number
   readonly lastError: string | null
 }
 
@@ -995,7 +994,8 @@ export interface Override extends Required<OverrideRef> {
   readonly limits: string
   readonly actor: string
   readonly reason: string
-  readonly endsAtMs: number
+  /** Null for a pause that lasts until it is cleared. */
+  readonly endsAtMs: number | null
   /** False while no instance has seen work that it applies to. */
   readonly hasMatched: boolean
   readonly instances: { readonly applied: number; readonly total: number }

@@ -5,12 +5,11 @@ import type { CoreResults } from '../host/admin/index.ts'
 import type { Feature } from '../host/index.ts'
 import { BASE_FEATURES } from './registry/base-features.ts'
 import type { ProjectionResults, StreamResults } from './event-sourcing/index.ts'
-import type { JobResults, JobScheduleResults } from './jobs/index.ts'
+import type { JobResults, ScheduleResults } from './jobs/index.ts'
 import type { KafkaResults } from './kafka/index.ts'
 import type { LeaderResults } from './leaders/index.ts'
 import type { ReconciliationResults } from './reconciliation/index.ts'
 import type { SagaResults } from './sagas/index.ts'
-import type { ScheduleResults } from './schedules/index.ts'
 import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
 /** Migrations, checks, hooks and workers run in this order. */
@@ -23,7 +22,6 @@ export type OperationResults = CoreResults &
   StreamResults &
   ProjectionResults &
   ScheduleResults &
-  JobScheduleResults &
   LeaderResults &
   KafkaResults &
   ReconciliationResults &

@@ -15,7 +15,7 @@ import type { DatabaseSnapshot, GaugeReader } from './metrics/index.ts'
 import type { Target } from './overrides/targets.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
 
-/** An optional part of Holdfast, such as sagas or schedules. */
+/** An optional part of Holdfast, such as sagas or jobs. */
 export interface Feature {
   /** Also names its rows in `hf.migration`, so it never changes. */
   readonly name: string

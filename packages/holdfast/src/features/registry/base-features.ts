@@ -9,7 +9,6 @@ import { leadersFeature } from '../leaders/index.ts'
 import { reconciliationFeature } from '../reconciliation/index.ts'
 import { replicasFeature } from '../replicas/index.ts'
 import { sagasFeature } from '../sagas/index.ts'
-import { schedulesFeature } from '../schedules/index.ts'
 import { serverSentEventsFeature } from '../server-sent-events/index.ts'
 
 /** A feature follows those that it uses. */
@@ -18,7 +17,6 @@ export const BASE_FEATURES: readonly Feature[] = [
   sagasFeature,
   streamsFeature,
   projectionsFeature,
-  schedulesFeature,
   leadersFeature,
   reconciliationFeature,
   followersFeature,

@@ -52,7 +52,6 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   // These describe the whole service.
   'move',
   'quota',
-  'schedule',
   'shard',
   'shard_isolation',
   'shard_load',
