@@ -114,6 +114,9 @@ interface DevSystem extends SystemWithConsole {
   readonly databases: readonly string[]
 }
 
+/** A reload waits for the shutdown. */
+const QUICK_SHUTDOWN = { HOLDFAST_SHUTDOWN_DELAY_MS: '0', HOLDFAST_SHUTDOWN_GRACE_MS: '3000' }
+
 async function startWithTools(
   { system, given, proceed }: Startup,
   options: DevOptions,
@@ -154,8 +157,7 @@ async function startWithTools(
     ...certificates.variables,
     ...stubs.variables,
     ...issuer,
-    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
-    HOLDFAST_SHUTDOWN_GRACE_MS: '3000',
+    ...QUICK_SHUTDOWN,
   }
   const values = recordValues({ ...process.env, ...environment }, log)
   const databases = collectDatabases(config.directory)
