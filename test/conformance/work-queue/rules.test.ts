@@ -429,6 +429,16 @@ function waiting(open: Open): void {
     assert.match((await rig.read('a')).error, /retry.maxDuration/)
   })
 
+  test('an error names its cause, and retryAfter clears it', async () => {
+    await using rig = await open({})
+    await rig.enqueue('a')
+    await rig.end('a', new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } }))
+    assert.equal((await rig.read('a')).error, 'TypeError: fetch failed (ECONNREFUSED)')
+    await rig.time.advance(2 * SECOND)
+    await rig.end('a', { retryAfter: '1h' })
+    assert.ok(!(await rig.read('a')).error)
+  })
+
   test('work that is turned away uses no attempt, and its delay grows to 5 minutes', async () => {
     await using rig = await open({ retry, run: () => UNREACHABLE })
     await rig.enqueue('a')

@@ -73,7 +73,7 @@ if (isFull)
   })
 
 test('exhaustive crashes include a move, and hit the service and its shards', async () => {
-  const options = { ...small, ...engine, seeds: [1], kind: 'crash', runsMax: 6 * SCALE } as const
+  const options = { ...small, ...engine, seeds: [1], kind: 'crash', runsMax: 7 * SCALE } as const
 
   const { violations, faultsFired, seeds, coverage } = await simulateExhaustively(
     shardedBank,

@@ -3,4 +3,5 @@ import { serve } from 'holdfast/node'
 import { app } from './system.ts'
 
 const running = await serve(app)
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void running.drain())
+for (const signal of ['SIGTERM', 'SIGINT'])
+  process.once(signal, () => void running.drain().then(() => process.exit()))

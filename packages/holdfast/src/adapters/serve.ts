@@ -112,7 +112,7 @@ export interface ServeOptions extends InstrumentListeners {
  *   HF_BROKER_* (effect none).
  * @example
  * const running = await serve(system('shop', { services: [ordersService] }))
- * process.once('SIGTERM', () => running.drain())
+ * process.once('SIGTERM', () => running.drain().then(() => process.exit()))
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   return serveWith(system, options, undefined)

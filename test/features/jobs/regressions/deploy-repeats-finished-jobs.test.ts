@@ -16,7 +16,7 @@ import {
 } from '../simulated-rig.ts'
 
 /** Declares a job that takes `input` milliseconds and cannot be aborted, like an SMTP client. */
-function declare(options: { readonly timeout?: '5s' } = {}) {
+function declare(options: { readonly timeout?: '5s'; readonly concurrency?: { max: 1 } } = {}) {
   const starts: number[] = []
   const send = job(mail, database, {
     ...defaults,
@@ -85,6 +85,20 @@ test('a function that stops early at the end of the grace period runs again', as
     await sleep(1_000)
     await rig.cluster.stop(0)
     assert.equal(await rig.count(`status = 'ready' and failures = 0`), 1)
+  })
+})
+
+test('a function that outlasts the shutdown keeps its place for a lease, and has not crashed', async () => {
+  const { send, starts } = declare({ concurrency: { max: 1 } })
+  await simulateJobs(send, async (rig) => {
+    await rig.enqueue([40_000, 1])
+    await sleep(1_000)
+    await rig.cluster.stop(0)
+    await rig.cluster.start(0)
+    await sleep(10_000)
+    assert.deepEqual(starts, [40_000])
+    await sleep(60_000)
+    assert.equal(await rig.count(`status = 'completed' and crashes = 0`), 2)
   })
 })
 

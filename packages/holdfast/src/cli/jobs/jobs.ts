@@ -100,6 +100,7 @@ function formatJob(job: ListedJob): string {
     id,
     job.isCanceled && status === 'running' ? 'canceling' : status,
     account && `account ${account}`,
+    job.key && `key ${job.key}`,
     progress && `${progress.done}/${progress.total ?? '?'}`,
     progress?.message,
     failures > 0 && plural(failures, 'failed attempt'),

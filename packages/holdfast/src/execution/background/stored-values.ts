@@ -126,9 +126,11 @@ export class StoredValues {
 /** Describes an error in one bounded line that PostgreSQL can store and a log can show. */
 export function describeError(error: unknown): string {
   if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
-  return error instanceof Error
-    ? toStoredText(`${error.name}: ${redactMessage(error)}`)
-    : `a ${typeof error}`
+  if (!(error instanceof Error)) return `a ${typeof error}`
+  // `fetch` gives its reason, such as ECONNREFUSED, only there.
+  const code: unknown = Reflect.get(Object(error.cause), 'code')
+  const reason = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) ? ` (${code})` : ''
+  return toStoredText(`${error.name}: ${redactMessage(error)}${reason}`)
 }
 
 /** Shortens and escapes text from an untrusted source. */

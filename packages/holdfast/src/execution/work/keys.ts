@@ -72,12 +72,17 @@ export function setRateStatement(
   table: string,
   scope: string,
   rate: { readonly max: number; readonly perMs: number } | null,
+  declaredMs: number,
 ): Statement {
   const change =
     rate === null
       ? `delete from hf.${table}_rate where scope = $1`
-      : `insert into hf.${table}_rate (scope, max, per_ms) values ($1, $2::int, $3::float8)
+      : `insert into hf.${table}_rate (scope, max, per_ms) values ($1, $3::int, $2::float8)
        on conflict (scope) do update set max = excluded.max, per_ms = excluded.per_ms, bucket = excluded.bucket`
-  const text = `with given as (select $1::text as scope), changed as (${change}), ${wakeSql(table)}`
-  return { text, params: rate === null ? [scope] : [scope, rate.max, rate.perMs] }
+  // Without the earlier starts, a longer period would begin with a burst.
+  const text = `
+    with given as (select $1::text as scope), changed as (${change}),
+    extended as (update hf.${table}_start set expires_at = expires_at + ($2::float8 - window_ms) * interval '1 millisecond', window_ms = $2
+      where scope = $1 and window_ms < $2::float8), ${wakeSql(table)}`
+  return { text, params: rate === null ? [scope, declaredMs] : [scope, rate.perMs, rate.max] }
 }

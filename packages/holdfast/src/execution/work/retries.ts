@@ -51,11 +51,11 @@ export function afterError(state: RetryState, cause: unknown, isFailure: boolean
 }
 
 /** Schedules the next attempt, unless the item has been retried for too long. */
-export function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error?: string): Release {
+export function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error = ''): Release {
   if (retriedMs < retry.maxDurationMs) return { status: 'scheduled', due, error, retriedMs }
   return {
     status: 'failed',
-    error: `${error ?? 'It kept asking for a retry'} (limited by \`retry.maxDuration\`)`,
+    error: `${error || 'It kept asking for a retry'} (limited by \`retry.maxDuration\`)`,
   }
 }
 

@@ -42,9 +42,11 @@ export type DueTime =
 
 /** How an attempt ends that has not completed its item. */
 export interface Release {
-  readonly status: 'ready' | 'scheduled' | 'parked' | 'failed' | 'canceled'
+  /** `running` leaves a lease without an owner, whose expiry is not a crash. */
+  readonly status: 'ready' | 'running' | 'scheduled' | 'parked' | 'failed' | 'canceled'
   /** @defaultValue now */
   readonly due?: DueTime
+  /** An empty one clears the stored error. @defaultValue the stored error */
   readonly error?: string | undefined
   /** True if it counts toward `retry.maxAttempts`. */
   readonly isFailure?: boolean
@@ -65,7 +67,7 @@ export async function release(
   const { status, due, error = null, isFailure = false, retriedMs = null } = ending
   // An item that is handed over precedes those that were enqueued while it ran. It has shown nothing about its crashes.
   const text = `
-    update hf.${table} set progress = coalesce($5::text::jsonb, progress), error = coalesce($9, error), failures = failures + $10::int,
+    update hf.${table} set progress = coalesce($5::text::jsonb, progress), error = nullif(coalesce($9, error), ''), failures = failures + $10::int,
       ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) else ${DUE_AT} end`)},
       crashes = case when $6 = 'ready' then crashes else 0 end,
       retrying_since = coalesce(retrying_since, case when $6 <> 'ready' then now() end),

@@ -57,7 +57,7 @@ const CHANGEABLE: Readonly<Record<JobAction, readonly JobFilter['status'][]>> = 
 const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const NOT_RETRIED =
-  'A filter leaves out jobs that have never started, and the failed jobs of sagas, which need `holdfast sagas retry`.'
+  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, and the failed jobs of sagas, which need `holdfast sagas retry`.'
 
 /** The operations by name. */
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {
@@ -110,6 +110,11 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
     return usage(
       `${subject}: its saga '${parent.name}' with the ID '${parent.id}' may have been compensated`,
       'Run `holdfast sagas retry` for that saga.',
+    )
+  if (action === 'retry' && status === 'failed')
+    return usage(
+      `${subject}: a later job has its unique key`,
+      'Retry that job, or enqueue a new one.',
     )
   return usage(
     `${subject}: its status is ${job.isCanceled ? 'canceled' : status}`,

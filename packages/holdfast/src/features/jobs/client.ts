@@ -140,6 +140,7 @@ async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Pr
       'job',
       scope,
       rate === null ? null : resolveKeyRate(where, rate),
+      job.rate.perMs,
     )
     await executor.query(text, params)
   } catch (error) {

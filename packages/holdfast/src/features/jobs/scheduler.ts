@@ -168,9 +168,11 @@ export class JobScheduler implements BackgroundWorker {
   }
 }
 
-function decide({ name, schedule }: Job, stored: StoredSchedule): Decision {
+function decide({ name, schedule, onFailed }: Job, stored: StoredSchedule): Decision {
   try {
-    return decideSlot(parseSlots(name, stored), stored, schedule)
+    // A job that is always replaced would never reach its `onFailed`.
+    const policy = schedule ?? { missed: onFailed ? 'all' : 'latest', maxCatchUp: 1 }
+    return decideSlot(parseSlots(name, stored), stored, policy)
   } catch (error) {
     return { slotMs: stored.slotMs, nextMs: stored.nowMs + RETRY_MS, error: describeError(error) }
   }

@@ -24,7 +24,7 @@ const RECHECK_MS = { min: 100, max: 60_000 }
 export function decideSlot(
   slots: CronSlots,
   state: Pick<StoredSchedule, 'slotMs' | 'lastSlotMs' | 'nowMs' | 'unfinished'>,
-  { missed, maxCatchUp }: Policy = { missed: 'latest', maxCatchUp: 1 },
+  { missed, maxCatchUp }: Policy,
 ): SlotDecision {
   const { lastSlotMs, nowMs, unfinished } = state
   if (unfinished !== null && (missed === 'all' || !unfinished.isRetrying)) {

@@ -148,7 +148,7 @@ export interface JobWriter extends JobReader {
   cancel(job: JobReference, id: string): Promise<'canceled' | 'too-late' | 'not-found'>
   /**
    * Sets the rate of one of the current tenant's keys, also for jobs that are waiting. `null` returns it to the
-   * job's `rate.maxPerKey`. Earlier starts count until the end of their own period.
+   * job's `rate.maxPerKey`. The starts that still count against the old rate count against the new one.
    *
    * @throws HF_JOB_INVALID (effect none) if the rate is invalid, or the job lacks `key` or `rate.maxPerKey`.
    */
