@@ -73,6 +73,7 @@ export const SLOW: readonly string[] = [
   'test/failures/hot-shard.test.ts',
   'test/failures/live-resharding.test.ts',
   'test/features/event-sourcing/streams/followers.test.ts',
+  'test/features/jobs/unique-keys.test.ts',
   'test/features/sharding/moves/held.test.ts',
 ]
 

@@ -90,6 +90,24 @@ for (const engine of engines) {
       assert.equal((await rig.outside().list(remind)).length, 2)
     })
 
+    test('a slot does not replace a failing job that has onFailed', async () => {
+      const failing = job(media, database, {
+        ...defaults,
+        retry: ['1h'],
+        run: () => Promise.reject(new Error('down')),
+        onFailed() {},
+      })
+      await using rig = await JobRig.open(engine, { jobs: [failing] })
+      await rig.outside().schedule(failing, 'id', yearly)
+      await miss(rig)
+      await rig.db.query('update hf.job_schedule set last_slot_at = null')
+      await miss(rig)
+      assert.deepEqual(
+        (await rig.outside().list(failing)).map(({ status }) => status),
+        ['scheduled'],
+      )
+    })
+
     test('a due slot survives a replacement, and a backfill runs each past slot', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
       const one = { name, tenant: 'one', id: 'id' }

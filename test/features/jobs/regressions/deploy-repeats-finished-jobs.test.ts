@@ -90,16 +90,20 @@ test('a function that stops early at the end of the grace period runs again', as
 
 test('a function that outlasts the shutdown keeps its place for a lease, and has not crashed', async () => {
   const { send, starts } = declare({ concurrency: { max: 1 } })
-  await simulateJobs(send, async (rig) => {
-    await rig.enqueue([40_000, 1])
-    await sleep(1_000)
-    await rig.cluster.stop(0)
-    await rig.cluster.start(0)
-    await sleep(10_000)
-    assert.deepEqual(starts, [40_000])
-    await sleep(60_000)
-    assert.equal(await rig.count(`status = 'completed' and crashes = 0`), 2)
-  })
+  await simulateJobs(
+    send,
+    async (rig) => {
+      await rig.enqueue([40_000, 1])
+      await sleep(1_000)
+      await rig.cluster.stop(0)
+      await rig.cluster.start(0)
+      await sleep(10_000)
+      assert.deepEqual(starts, [40_000])
+      await sleep(60_000)
+      assert.equal(await rig.count(`status = 'completed' and crashes = 0`), 2)
+    },
+    { allow: { errors: [{ operation: 'mail#send', error: /has ignored `signal`/ }] } },
+  )
 })
 
 for (const lockMs of [0, 45_000])
