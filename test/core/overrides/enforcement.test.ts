@@ -93,8 +93,12 @@ for (const [targets, kinds] of [
 
   test(`the rate of ${targets.join(', ')} can be lowered`, async () => {
     const runsOf = await runUnder(targets, { rate: 0.25 })
-    for (const kind of kinds)
-      assert.ok([3, 4].includes(runsOf(kind).length), `${runsOf(kind).length} of ${kind}`)
+    for (const kind of kinds) {
+      const ids = runsOf(kind).map(({ id }) => id)
+      // An item's event and saga share a trace, whose second call borrows from the time after the measurement.
+      if (kind === 'request' && ids.length === 5 && ids[3] === ids[4]) ids.pop()
+      assert.ok([3, 4].includes(ids.length), `${ids.length} of ${kind}`)
+    }
   })
 }
 

@@ -102,7 +102,7 @@ test('a function that outlasts the shutdown keeps its place for a lease, and has
       await sleep(60_000)
       assert.equal(await rig.count(`status = 'completed' and crashes = 0`), 2)
     },
-    { allow: { errors: [{ operation: 'mail#send', error: /has ignored `signal`/ }] } },
+    { allowed: /has ignored `signal`/ },
   )
 })
 
