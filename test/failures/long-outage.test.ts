@@ -1,4 +1,6 @@
-/** F8: An outage of a vendor outlasts the retries of background work. */
+/**
+ * F8: An outage of a vendor outlasts the retries of background work.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'

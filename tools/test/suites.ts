@@ -161,7 +161,7 @@ const ONE_VERSION = new RegExp(
 
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
 const EVERY_VERSION =
-  /^test\/conformance\/(database|inbox|lease|migrate|round)|planner|events\/cost/
+  /^test\/conformance\/(compensation|database|inbox|lease|migrate|round)|planner|events\/cost/
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =
