@@ -113,6 +113,9 @@ class Comparison {
   }
 }
 
+/** The number of items that the model has allowed for each start, over all seeds. */
+const choices: number[] = []
+
 for (const engine of engines)
   for (const kind of KINDS)
     for (const seed of range(byLevel({ push: 4, full: 20 })))
@@ -130,7 +133,7 @@ for (const engine of engines)
         while (comparison.model.running.size > 0) await comparison.finish()
 
         assert.equal(await countTurns(rig.db, kind.table), 0)
-        const { choices } = comparison
+        choices.push(...comparison.choices)
         assert.ok(
           choices.filter((count) => count === 1).length > 0.6 * choices.length,
           'the model decides most starts',

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { suite, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { SCOPE_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { engines } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
 import type { Driver, Ending, Work } from './driver.ts'
@@ -71,7 +72,7 @@ function states(open: Open): void {
   })
 }
 
-function turns(open: Open): void {
+function turns(open: Open, { table }: Driver): void {
   test('tenants, users without one, and items without a user take turns', async () => {
     await using rig = await open({ ...ONE_SLOT, run }, 0)
     await rig.enqueue('t1 t2', tenant('t', 'ada'))
@@ -156,6 +157,27 @@ function turns(open: Open): void {
       rig.assertStarted('z')
     })
   }
+
+  for (const [held, next] of [
+    [1, 'low'],
+    [500, 'b2'],
+  ] as const)
+    test(`a free slot waits while an account's held keys are set aside, but not for long: ${held}`, async () => {
+      const options = {
+        concurrency: { perInstance: 1 },
+        rate: { maxPerKey: 1, per: '1d' },
+      } as const
+      await using rig = await open(options)
+      const items = range(held).map((n) => ({ label: `${n}`, key: `${n}`, priority: 1 }))
+      await rig.enqueue([{ label: 'b1', key: 'x' }], tenant('b'))
+      await rig.enqueue([...items, { label: 'low', key: 'low' }], tenant('a'))
+      await rig.db
+        .query(`insert into hf.${table}_start (owner, position, scope, count, window_ms, expires_at)
+        select id, 1, ${SCOPE_SQL}, 1, 86400000, now() + interval '1 day' from hf.${table} where priority = 1`)
+      await rig.enqueue([{ label: 'b2', key: 'y' }], tenant('b'))
+      await rig.end('b1', 'done')
+      rig.assertStarted(`b1 ${next}`)
+    })
 
   for (const [concurrency, workers, user] of [
     [{ perInstance: 8 }, 1, tenant('evil')],

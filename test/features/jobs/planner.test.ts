@@ -70,6 +70,7 @@ for (const isAnalyzed of [false, true]) {
       await measure('poll', () => poll(db, 'job', { ...SWEEP, fromMs: timersFromMs }))
       const { accounts } = await measure('turns', () => readPage(fromMs))
       const offer = {
+        mayWait: true,
         slots: 2,
         accounts: accounts.map((each) => Object.assign(each, { slots: 2, isPaused: false })),
       }

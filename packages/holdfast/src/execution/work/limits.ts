@@ -105,6 +105,8 @@ export interface Usage {
 
 /** What one worker can start, apart from the limits that instances share. */
 export interface Offer {
+  /** True if a slot may stay free until the next claim, for a lane that has not been read. */
+  readonly mayWait: boolean
   readonly slots: number
   readonly accounts: readonly (AccountTurn & {
     readonly slots: number
@@ -146,8 +148,12 @@ export function allot(limits: Limits, offer: Offer, usage: Usage): Allotment {
       ({ lane, key }) => key.room > 0 && !(hasSuspect && isolationMs(lane.rank) > 0),
     )
     const next = lanes.find(({ share }) => share === lanes.at(-1)?.share)
-    // The slot may belong to a lane that has not been read.
-    if (account.turn.hasMoreLanes && next?.share !== 0) break
+    // The slot may belong to a key further back, or to a lower priority once the held keys are out of the way.
+    const hasHeld = account.lanes.some(({ key }) => key.heldUntilMs !== undefined)
+    const mayBeUnread = account.turn.hasMoreLanes
+      ? next?.share !== 0
+      : hasHeld && next === undefined
+    if (mayBeUnread && offer.mayWait) break
     if (next === undefined) {
       open = open.filter((each) => each !== account)
       continue
