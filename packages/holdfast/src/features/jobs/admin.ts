@@ -24,6 +24,7 @@ import {
   CANCEL_SQL,
   cooldownEndSql,
   isStuckSql,
+  lockStatement,
   RETRY_SQL,
   SCOPE_SQL,
 } from '../../execution/work/index.ts'
@@ -178,12 +179,13 @@ export async function changeJobs(
   filter: JobFilter,
   operator: Operator,
 ): Promise<number> {
-  const { name, id: item, thresholds: _thresholds, ...conditions } = filter
+  const { name, id: item, thresholds, ...conditions } = filter
   assert(name !== undefined, 'a change has the name of a job')
   const scope = Object.entries(conditions).flatMap(([field, value]) =>
     value === undefined ? [] : `${field}=${JSON.stringify(value)}`,
   )
   const entry = { kind: 'job', name, item, action: [action, ...scope].join(' ') }
+  const endsCooldowns = action === 'retry' && Object.hasOwn(JSON.parse(thresholds), name)
   let total = 0
   let last: Batch | undefined
   do {
@@ -194,6 +196,8 @@ export async function changeJobs(
       last?.until ?? null,
     ]
     last = await database.transaction(TIMEOUT, async (tx): Promise<Batch | undefined> => {
+      // A claim that has already read a breaker would postpone its key again.
+      if (endsCooldowns) await tx.queryAll([lockStatement('job', name)])
       const [batch] = (await tx.query<Batch>(changeSql(action), params)).rows
       const count = batch?.count ?? 0
       if (count > 0) tx.beforeCommit(auditStatement(operator, { ...entry, count }))
