@@ -12,7 +12,7 @@ import { KINDS } from './system.ts'
 import { BAD_ITEM, type Delivery, type Vendor } from './vendor.ts'
 
 const TENANTS = 1_000
-const IMPORT_PARTS = byLevel({ push: 1, full: 10 })
+const IMPORT_ITEMS = byLevel({ push: 500, full: 5_000 })
 
 /** More than the slots of one instance, so that both have work. */
 const BATCH_TENANTS = 30
@@ -96,8 +96,7 @@ export class Week {
   async #importBesideTenants(): Promise<void> {
     const { vendor } = this.#deployment
     vendor.state = 'slow'
-    for (const part of names('import', IMPORT_PARTS))
-      await this.#submit('importer', names(part, 500))
+    await this.#submit('importer', names('import', IMPORT_ITEMS))
     await this.#submitForEachTenant('monday', TENANTS)
     vendor.state = 'up'
     await this.#assertEachDeliveredOnce()
