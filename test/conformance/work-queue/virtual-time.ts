@@ -103,12 +103,15 @@ export class VirtualTime {
       assert.ok(before < limit, 'a worker is in a busy loop')
       await Promise.allSettled(this.#pending)
       await settle()
-      for (const timer of this.#timers) {
-        if (timer.atMs > this.nowMs || timer.process.isFrozen) continue
-        this.#timers.delete(timer)
-        timer.run()
-        before = -1
-      }
+      if (before !== this.roundTrips) continue
+      // One timer fires at a time, so that the order of their statements does not depend on the server.
+      const [timer] = [...this.#timers]
+        .filter(({ atMs, process }) => atMs <= this.nowMs && !process.isFrozen)
+        .toSorted((one, other) => one.atMs - other.atMs)
+      if (timer === undefined) continue
+      this.#timers.delete(timer)
+      timer.run()
+      before = -1
     }
   }
 

@@ -80,7 +80,7 @@ export function selectNextWork(table: string, names: string): string {
 export interface Poll {
   readonly woken: number
   readonly expired: readonly ExpiredItem[]
-  /** True if leases are left to their owners, and one of them has expired or is about to. */
+  /** True if leases are left to their owners, and another worker's has expired or is about to. */
   readonly hasLateLeases: boolean
   /** The bound for the next poll. No lease ends before it. */
   readonly timersFromMs: number
@@ -101,7 +101,7 @@ const pollSql = (table: string): string => `
     from due where item.ctid = location and ${isHeldSql()} returning name, id, status, was_running)
   select (select count(*)::int from woken) as woken,
     (select coalesce(json_agg(woken order by id), '[]') from woken where was_running) as expired,
-    not $5 and exists (select from ${timersSql(table, '$1', `waiting = 'running' and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms'`, '1')}) as "hasLateLeases",
+    not $5 and exists (select from ${timersSql(table, '$1', `waiting = 'running' and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms' and id <> all($4::uuid[])`, '1')}) as "hasLateLeases",
     (select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
      from ${timersSql(table, '$1', `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}`, '1')}) as "timersFromMs",
     (select (extract(epoch from min(wake_at) - now()) * 1000)::float8
