@@ -16,7 +16,7 @@ export const BY_OPTION = [
 ] as const
 
 /** The reason for a change that is recorded. */
-export const REASON_OPTION = ['--reason <text>', 'why; recorded in the history'] as const
+export const REASON_OPTION = ['--reason <text>', 'why; recorded in the audit log'] as const
 
 /** The highest value that `parseCount` accepts. */
 export const COUNT_MAX = 100_000

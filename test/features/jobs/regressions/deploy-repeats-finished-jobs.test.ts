@@ -75,17 +75,20 @@ test('a shutdown waits for a commit that is being retried', async () => {
   })
 })
 
-test('a function that stops early at the end of the grace period runs again', async () => {
+test('a function that stops early at the end of the grace period is logged, and runs again', async () => {
   const send = job(mail, database, {
     ...defaults,
     run: ({ signal }) => sleep(30_000, undefined, { signal }).catch(() => {}),
   })
-  await simulateJobs(send, async (rig) => {
+  const messages: string[] = []
+  const script = async (rig: SimulatedJobs): Promise<void> => {
     await rig.enqueue([0])
     await sleep(1_000)
     await rig.cluster.stop(0)
     assert.equal(await rig.count(`status = 'ready' and failures = 0`), 1)
-  })
+  }
+  await simulateJobs(send, script, { onLog: ({ message }) => void messages.push(message) })
+  assert.match(messages.join('\n'), /job \S+ is being handed over .* may run again/)
 })
 
 test('a function that outlasts the shutdown keeps its place for a lease, and has not crashed', async () => {
