@@ -208,6 +208,28 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   assert.deepEqual(await shop.seen(5), { a: [1, 2], b: [0, 2], c: [2] })
 })
 
+test('an oversized message becomes a dead letter with its position (kafka-compressed-batch-exhausts-memory)', async () => {
+  await using shop = await deploy('oversized')
+  const send = (key: string, megabytes: number, count = 1) => {
+    const message = { topic: 'oversized.in', key, value: 'x'.repeat(megabytes * 1e6) }
+    return producer.send({ compression: 'zstd', messages: upTo(count).map(() => message) })
+  }
+  await send('a', 150)
+  await send('b', 9)
+  for (const key of ['b', 'c']) await write(shop, key, [1])
+  await send('d', 40, 2)
+  await write(shop, 'c', [2])
+  await shop.start('ledger')
+
+  await shop.waitForError(/HF_BROKER_DATA_LOST.*the 2 messages from offset 4 on exceed/)
+  assert.deepEqual(await shop.seen(1), { c: [1] })
+  const dead = "hf.outbox where due_at = 'infinity' and length(payload::text) < 1000"
+  for (const offset of [0, 1])
+    assert.equal(await shop.count(`${dead} and last_error ~ 'offset ${offset},.*exceeds'`), 1)
+  await resume(shop)
+  assert.deepEqual(await shop.seen(2), { c: [1, 2] })
+})
+
 test("'latest' is fixed once for all partitions, even if the group loses its offsets (kafkajs#186, platformatic#267)", async () => {
   await using shop = await deploy('latest', 2)
   const options = { subscription: { startFrom: 'latest' } } as const

@@ -8,31 +8,19 @@
  *   L1. A fetch returns the records that directly follow the position, or reports that some are lost.
  *   L2. The position passes transaction markers, aborted records and the gaps that compaction leaves.
  */
-import {
-  Consumer,
-  FetchIsolationLevels,
-  IS_CONTROL,
-  ListOffsetTimestamps,
-  type RecordsBatch,
-} from '@platformatic/kafka'
+import { Consumer, FetchIsolationLevels, ListOffsetTimestamps } from '@platformatic/kafka'
 import type { Position } from '../../features/kafka/index.ts'
 import { isKafkaError, KafkaClient, type KafkaSettings } from './client.ts'
-import type { IncomingRecord } from './records.ts'
+import { fetchApi, type Fetched, readRecords } from './fetch.ts'
 import { readMetadata } from './topic-admin.ts'
-
-/** The result of a fetch. `next` is where to continue. */
-export type Fetched =
-  | {
-      readonly kind: 'records'
-      readonly records: readonly IncomingRecord[]
-      readonly next: Position
-    }
-  | { readonly kind: 'lost'; readonly reason: string; readonly next: Position }
 
 /** Kafka exceeds this if the first batch is larger. */
 const FETCH_BYTES_MAX = 131_072
 
 const FETCH_WAIT_MS = 2_000
+
+/** The ID and the epoch of a fetch that does not use a session. */
+const NO_SESSION = [0, -1] as const
 
 /** Reads a topic over its own connections, because a fetch blocks its connection while it waits. */
 export class PartitionLog {
@@ -52,37 +40,30 @@ export class PartitionLog {
   /** Waits briefly for records. @throws HF_BROKER_* */
   async fetch(from: Position): Promise<Fetched> {
     return this.#client.run(async (consumer) => {
-      const { topics } = await consumer.metadata({ topics: [this.#topic] })
+      const { topics, brokers } = await consumer.metadata({ topics: [this.#topic] })
       const { id: topicId, partitions } =
         topics.get(this.#topic) ?? (await readMetadata(consumer, this.#topic))
       if (topicId !== from.topicId) return this.#describeLoss(from, topicId)
       const { partition, offset: fetchOffset, epoch: lastFetchedEpoch } = from
       const { leader = -1, leaderEpoch: currentLeaderEpoch = -1 } = partitions[partition] ?? {}
+      const broker = brokers.get(leader)
+      if (broker === undefined) throw new Error(`partition ${partition} has no leader`)
+      const wanted = { partition, fetchOffset, lastFetchedEpoch, currentLeaderEpoch }
       try {
-        const { responses } = await consumer.fetch({
-          node: leader,
-          maxWaitTime: FETCH_WAIT_MS,
-          isolationLevel: FetchIsolationLevels.READ_COMMITTED,
-          topics: [
-            {
-              topicId,
-              partitions: [
-                {
-                  partition,
-                  fetchOffset,
-                  lastFetchedEpoch,
-                  currentLeaderEpoch,
-                  partitionMaxBytes: FETCH_BYTES_MAX,
-                },
-              ],
-            },
-          ],
-        })
-        const { records, divergingEpoch } = responses[0]?.partitions[0] ?? {}
-        if (divergingEpoch === undefined || divergingEpoch.endOffset < 0n)
-          return readBatches(records ?? [], from)
-        const offset =
-          divergingEpoch.endOffset < fetchOffset ? divergingEpoch.endOffset : fetchOffset
+        const response = await fetchApi.async(
+          await consumer.connections.get(broker),
+          FETCH_WAIT_MS,
+          1,
+          FETCH_BYTES_MAX,
+          FetchIsolationLevels.READ_COMMITTED,
+          ...NO_SESSION,
+          [{ topicId, partitions: [{ ...wanted, partitionMaxBytes: FETCH_BYTES_MAX }] }],
+          [],
+          '',
+        )
+        const { truncatedAt } = response
+        if (truncatedAt === undefined) return readRecords(response, from)
+        const offset = truncatedAt < fetchOffset ? truncatedAt : fetchOffset
         const reason = `Kafka has lost acknowledged messages from offset ${offset} on, for example in an unclean leader election`
         return { kind: 'lost', reason, next: { ...from, offset, epoch: -1 } }
       } catch (error) {
@@ -127,32 +108,5 @@ export class PartitionLog {
     return offset > from.offset
       ? lost(`the offsets ${from.offset} to ${offset - 1n} were deleted before they were consumed`)
       : lost(`Kafka has lost acknowledged messages, and no longer has the offset ${from.offset}`)
-  }
-}
-
-/** The client has already emptied the batches of aborted transactions. */
-function readBatches(batches: readonly RecordsBatch[], from: Position): Fetched {
-  const { partition, topicId } = from
-  const after = (
-    { firstOffset, partitionLeaderEpoch: epoch }: RecordsBatch,
-    delta: number,
-  ): Position => ({ partition, topicId, epoch, offset: firstOffset + BigInt(delta + 1) })
-  const records = batches
-    .filter(({ attributes }) => (attributes & IS_CONTROL) === 0)
-    .flatMap((batch) =>
-      batch.records.map(({ key, value, headers, offsetDelta }) => ({
-        key,
-        value,
-        headers: new Map(headers.map(([name, bytes]) => [String(name), bytes])),
-        next: after(batch, offsetDelta),
-      })),
-    )
-    // Kafka returns whole batches, and the first one can begin before the position.
-    .filter(({ next }) => next.offset > from.offset)
-  const last = batches.at(-1)
-  return {
-    kind: 'records',
-    records,
-    next: last === undefined ? from : after(last, last.lastOffsetDelta),
   }
 }

@@ -27,6 +27,8 @@ export interface OutgoingRecord {
 export interface IncomingRecord extends TopicMessage {
   /** The position after the record. */
   readonly next: Position
+  /** Set if its value and headers were not read. */
+  readonly problem?: string
 }
 
 /** A record as the consumer loop receives it. */
@@ -86,6 +88,7 @@ export function toQueuedRecord(
       target,
       position,
       time,
+      problem: record.problem,
     })
     // The queue depends only on the key, so a parked message blocks its key in every partition.
     return { partition: partitionOf(envelope), type: EVENT_MEDIA_TYPE, body: envelope.body }

@@ -27,9 +27,15 @@ type StoredBytes = string | { readonly base64: string } | null
 
 interface StoredMessage {
   readonly position: string
+  /** Set if the message was not read. It can then only be skipped. */
+  readonly problem?: string
   readonly key: StoredBytes
   readonly value: StoredBytes
   readonly headers: readonly (readonly [name: StoredBytes, value: StoredBytes])[]
+}
+
+interface Arrival extends Readonly<Record<'target' | 'position' | 'time', string>> {
+  readonly problem?: string | undefined
 }
 
 /** The only property of a payload that has not been decoded. */
@@ -42,7 +48,7 @@ const TRACEPARENT_LENGTH = 55
 export function writeTopicEnvelope(
   event: NamedOperation<Event>,
   { key, value, headers }: TopicMessage,
-  { target, position, time }: Readonly<Record<'target' | 'position' | 'time', string>>,
+  { target, position, time, problem }: Arrival,
 ): { readonly id: string; readonly key: string; readonly body: Uint8Array } {
   const header = (name: string): string | undefined => headers.get(name)?.toString('latin1')
   const traceparent = (header('traceparent') ?? header('ce_traceparent') ?? '').slice(
@@ -51,6 +57,7 @@ export function writeTopicEnvelope(
   )
   const stored: StoredMessage = {
     position,
+    ...(problem === undefined ? {} : { problem }),
     key: store(key),
     value: store(value),
     headers: [...headers].map(([name, bytes]) => [store(Buffer.from(name)), store(bytes)]),
@@ -93,6 +100,8 @@ export async function decodeTopicEnvelope(
   }
   const invalid = (problem: string): HoldfastError =>
     new HoldfastError('HF_MESSAGE_INVALID', { detail: `${envelope.event}: ${problem}` })
+  if (stored.problem !== undefined)
+    throw invalid(`the message at ${stored.position} was not read, because ${stored.problem}`)
   const decodeJson = ({ value }: TopicMessage): unknown => {
     try {
       return value && parseJson(value)
