@@ -7,6 +7,8 @@ import { account } from './account.ts'
 export const turnover = projection('turnover', {
   streams: [account],
   tables: ['turnover_v1'],
+  // An account's row needs no other, so one that fails need not hold up the rest.
+  onError: 'park-stream',
   apply: async ({ tx, events }) => {
     const amounts = (type: string) =>
       events.map((each) => (each.type === type ? each.data.cents : 0))

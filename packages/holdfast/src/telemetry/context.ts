@@ -72,6 +72,8 @@ export interface OperationContext {
   readonly isTransfer?: boolean
   /** Set while a saga performs a step. Outgoing requests carry it. */
   readonly sagaAttempt?: SagaAttempt
+  /** Marks the response as degraded, because it may lack changes that are up to `ageMs` old. */
+  readonly onStaleRead?: (ageMs: number) => void
 }
 
 const storage = new AsyncLocalStorage<OperationContext>()

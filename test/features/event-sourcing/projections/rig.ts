@@ -28,6 +28,14 @@ import { account, type ledger, selectDifferences } from './ledger/system.ts'
 
 type Context = TransactionContext<typeof ledger, SqlExecutor>
 
+interface Total {
+  readonly status: number
+  readonly version: number
+  readonly cents: number
+  readonly text: string
+  readonly degraded: string | undefined
+}
+
 const timing = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const unused = () => Promise.reject(new Error('these hosts have no network'))
 
@@ -60,10 +68,8 @@ export class Instance {
   }
 
   /** Calls the query `total` through the server. */
-  async total(
-    id: string,
-  ): Promise<{ status: number; version: number; cents: number; text: string }> {
-    const { status, body } = await this.host.handle({
+  async total(id: string): Promise<Total> {
+    const { status, headers, body } = await this.host.handle({
       method: 'POST',
       path: '/ledger/total',
       headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '60000' },
@@ -71,7 +77,7 @@ export class Instance {
       signal: new AbortController().signal,
     })
     const text = Buffer.from(body).toString()
-    return { ...JSON.parse(text), status, text }
+    return { ...JSON.parse(text), status, text, degraded: headers['holdfast-degraded'] }
   }
 
   async status(version: number) {
@@ -141,8 +147,13 @@ export class Rig implements AsyncDisposable {
     assert.deepEqual(await this.rows(selectDifferences(version)), [])
   }
 
+  /** Stops all instances. */
+  async drain(): Promise<void> {
+    await Promise.all(this.#hosts.splice(0).map((host) => host.drain()))
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#hosts.map((host) => host.drain()))
+    await this.drain()
     await this.database.close()
   }
 }

@@ -86,3 +86,30 @@ test('a run settles after a release has dropped a version', async () => {
 
   assert.deepEqual(violations, [])
 })
+
+test('streams that are parked under all faults receive each event once and in order', async () => {
+  let failures = 0
+  const tried = new Set<string>()
+  // Every third event fails once.
+  const failing = (version: number) =>
+    totals(version, {
+      batchSize: 1,
+      onError: 'park-stream',
+      onEvent({ id, version: position }) {
+        if (position % 3 !== 0 || tried.has(version + id)) return
+        tried.add(version + id)
+        failures += 1
+        throw new Error('not yet')
+      },
+    })
+
+  await findProtectedRun(
+    {
+      recorded: 1,
+      searchUpTo: byLevel({ push: 20, full: 4 }),
+      isReached: ({ coverage }) => failures > 0 && coverage.some(({ faults }) => faults['crash']),
+    },
+    (seeds: readonly number[]) =>
+      simulate(release([failing(1), failing(2)]), { ...scenario(false), seeds }),
+  )
+})

@@ -11,6 +11,7 @@ import {
   Projector,
   rebuildProjection,
   registerProjection,
+  retryProjection,
 } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import {
   readDirectory,
@@ -135,6 +136,28 @@ for (const method of ['logical', 'held'] as const) {
     await assertExact(rig)
   })
 }
+
+for (const method of ['logical', 'held'] as const)
+  test(`${method}: a parked stream moves with its bucket, and the new shard applies its missing events`, async () => {
+    await using rig = await openOnServers(2, {
+      sql: `${PROJECTION_TABLES} alter table deferred add constraint short check (cardinality(versions) < 3);`,
+      declare: (shards) => declareEventSourced(shards, undefined, 'park-stream'),
+    })
+    const PARKED = 'select last_version - version from hf.projection_parked'
+    await deposit(rig, [1], 4)
+    await deposit(rig, [2])
+    await eventually(async () => (await rig.column('a', PARKED)).join() === '2')
+
+    await rig.move({ buckets: [1], to: 'b', method })
+    await deposit(rig, [1])
+    await eventually(async () => (await rig.column('b', PARKED)).join() === '3')
+    for (const shard of ['a', 'b']) {
+      await rig.column(shard, 'alter table deferred drop constraint short')
+      await retryProjection(rig.shard(shard), DEFERRED)
+    }
+
+    await assertExact(rig)
+  })
 
 test('streams from before sharding get their bucket, and move', async () => {
   await using rig = await open()

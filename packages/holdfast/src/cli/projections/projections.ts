@@ -132,6 +132,7 @@ function printStatus(listed: Listed): void {
   const backlog =
     pending === 0 ? '' : `  ${atLeast}${plural(pending, 'event')} behind (${formatDuration(lagMs)})`
   print(`${title(listed)}  ${mode}  ${state}${built}${isServing ? ', serving' : ''}${backlog}`)
+  if (listed.parkedStreams > 0) print(`    ${plural(listed.parkedStreams, 'stream')} parked`)
   if (lastError !== null) print(`    ${plural(attempts, 'attempt')}: ${escapeText(lastError)}`)
   const advice = ADVICE[status]
   if (advice !== undefined) print(`    ${advice.replace('NAME', projectionLabel(listed))}`)

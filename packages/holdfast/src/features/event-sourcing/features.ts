@@ -72,7 +72,7 @@ export const projectionsFeature: Feature = {
   isUsedBy: ({ service }) => service.projections.length > 0,
   requires: [streamsFeature],
   migrations: PROJECTION_MIGRATIONS,
-  bucketTables: ['projection_position'],
+  bucketTables: ['projection_parked', 'projection_position'],
   shardTables: ['projection'],
   gauges({ database }, report) {
     for (const each of database?.projections ?? []) {

@@ -1,6 +1,7 @@
 /**
  * The SQL with which the simulator waits for projections and followers, and reads streams.
  */
+import { isOwnedSql } from '../../db/index.ts'
 import type { DueWork } from '../../execution/background/index.ts'
 import { projectionLabel } from '../../model/index.ts'
 import { CLAIM_MS } from './followers/index.ts'
@@ -21,7 +22,11 @@ export const PROJECTION_DUE_WORK: DueWork = {
       from hf.projection p, lateral (
         select min(recorded_at) as oldest from hf.projection_backlog(p, 1, is_inline)) as backlog
       where (oldest is not null or state = 'building')
-        and concat(name, '@', version) = any('{${labels.join(',')}}')`
+        and concat(name, '@', version) = any('{${labels.join(',')}}')
+      union all
+      select concat('a parked stream of projection ', projection), 1, last_error,
+        case when attempts <= ${PROJECTION_ATTEMPTS_MAX} then retry_at end
+      from hf.projection_parked where projection = any('{${labels.join(',')}}') and ${isOwnedSql()}`
   },
 }
 

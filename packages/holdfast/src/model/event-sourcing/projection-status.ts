@@ -9,7 +9,7 @@ export interface ProjectionStatus {
   readonly mode: 'async' | 'inline'
   /**
    * `new`: no instance has started with it. `clearing`: a rebuild is deleting its rows. `building`:
-   * it is applying the history. `failing`: it has stopped at an event. `undeclared`: this release
+   * it is applying the history. `failing`: it has stopped at an event, or has parked streams. `undeclared`: this release
    * does not declare it, but its tables may still have rows.
    */
   readonly status: 'new' | 'clearing' | 'building' | 'live' | 'failing' | 'undeclared'
@@ -23,5 +23,7 @@ export interface ProjectionStatus {
   readonly lagMs: number
   /** The number of failed attempts to apply the next event. */
   readonly attempts: number
+  /** The streams that it has set aside. The other fields include their events and the oldest one's error. */
+  readonly parkedStreams: number
   readonly lastError: string | null
 }

@@ -20,6 +20,8 @@ test('a projection rejects invalid options', () => {
     [{ version: 0 }, /version must be/],
     [{ batchSize: 10_001 }, /batchSize must be/],
     [{ mode: 'sync' }, /mode is 'sync'/],
+    [{ onError: 'skip' }, /onError is 'skip'/],
+    [{ onError: 'park-stream', mode: 'inline' }, /needs mode: 'async'/],
     [{ table: 'opened' }, /unknown option 'table'/],
   ]
 

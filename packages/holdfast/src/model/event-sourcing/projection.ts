@@ -58,9 +58,14 @@ export interface ProjectionOptions<S extends Stream, Tx> {
    */
   readonly batchSize?: number
   /**
-   * Applies events to the tables. Its writes commit exactly once for each event. If it throws, the
-   * projection stops at the failing event and retries it with a backoff of up to one minute.
+   * What happens if `apply` throws for an event. With `'stop'`, all streams wait for that event, which is
+   * retried with a backoff of up to one minute. With `'park-stream'`, only its own stream waits, and the
+   * backoff is up to one hour. That needs `mode: 'async'`, and rows that do not require those of other streams.
+   *
+   * @defaultValue 'stop'
    */
+  readonly onError?: 'stop' | 'park-stream'
+  /** Applies events to the tables. Its writes commit exactly once for each event. */
   readonly apply: (context: ProjectionContext<S['events'][number], Tx>) => Promise<void> | void
 }
 
@@ -72,6 +77,7 @@ export interface Projection<Tx = never> {
   readonly tables: readonly string[]
   readonly mode: 'async' | 'inline'
   readonly batchSize: number
+  readonly onError: 'stop' | 'park-stream'
   readonly apply: (context: ProjectionContext<never, Tx>) => Promise<void> | void
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
@@ -82,7 +88,8 @@ export interface ProjectionReader {
   /**
    * Returns the version whose tables this transaction should read: the highest one that this
    * release declares and that has been built. A version that is over 5 seconds behind yields to one
-   * that is not, and an inline version counts only while it includes every committed event.
+   * that is not, and an inline version counts only while it includes every committed event. If the version
+   * has stopped, or has parked a stream that the caller could read, the response is marked as degraded.
    *
    * @throws HF_PROJECTION_NOT_READY (effect none) if there is no such version yet.
    * @throws HF_DECLARATION_INVALID if the service declares no projection with this name.
@@ -119,9 +126,17 @@ export function projection<S extends Stream, Tx = SqlExecutor>(
   options: ProjectionOptions<S, Tx>,
 ): Projection<Tx> {
   const where = `projection '${name}'`
-  assertKnownOptions(where, options, ['streams', 'tables', 'version', 'mode', 'batchSize', 'apply'])
+  assertKnownOptions(where, options, [
+    'streams',
+    'tables',
+    'version',
+    'mode',
+    'batchSize',
+    'onError',
+    'apply',
+  ])
   const { streams, tables, version = 1, mode = 'async', apply } = options
-  const { batchSize = BATCH_SIZE.default } = options
+  const { batchSize = BATCH_SIZE.default, onError = 'stop' } = options
   const check = (isValid: boolean, problem: string): void => {
     if (!isValid) throw invalidDeclaration(where, problem)
   }
@@ -141,6 +156,11 @@ export function projection<S extends Stream, Tx = SqlExecutor>(
   )
   check(typeof apply === 'function', 'apply must be a function')
   assertOneOf(where, 'mode', mode, ['async', 'inline'])
+  assertOneOf(where, 'onError', onError, ['stop', 'park-stream'])
+  check(
+    mode === 'async' || onError === 'stop',
+    "onError: 'park-stream' needs mode: 'async', because an inline projection fails the command instead",
+  )
   return deepFreeze({
     name,
     version,
@@ -148,6 +168,7 @@ export function projection<S extends Stream, Tx = SqlExecutor>(
     tables: [...tables],
     mode,
     batchSize,
+    onError,
     apply,
     location: findCallerLocation(),
   })

@@ -21,7 +21,7 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import { PositionSession } from '../../db/positions/index.ts'
 import type { CallFactory } from '../client/client.ts'
 import { priorityOfTrace, readCriticality, readUserPriority } from '../protocol/criticality.ts'
-import type { Degradation } from '../protocol/degraded.ts'
+import { type Degradation, staleDegradation, worseDegradation } from '../protocol/degraded.ts'
 import type { AccessControl } from './access-control.ts'
 import type { Authentication, PresentedCredentials } from './authentication.ts'
 import type { DrainState } from './drain.ts'
@@ -255,7 +255,10 @@ export function accountOf({ account, caller, publicAddress, request }: RequestCo
 export function operationContextOf(incoming: RequestContext): OperationContext {
   const { trace, deadline, criticality, userPriority, client } = incoming
   const [operation, caller] = [operationNameOf(incoming), callerOf(incoming)]
-  return { trace, deadline, criticality, userPriority, client, operation, caller }
+  const onStaleRead = (ageMs: number): void => {
+    incoming.degraded = worseDegradation(incoming.degraded, staleDegradation(ageMs))
+  }
+  return { trace, deadline, criticality, userPriority, client, operation, caller, onStaleRead }
 }
 
 /** Runs `work` for the request's principal, with the deadline that the request has now. */

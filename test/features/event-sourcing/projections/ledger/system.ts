@@ -41,6 +41,7 @@ export const account = stream('account', {
 export interface TotalsOptions {
   readonly mode?: 'async' | 'inline'
   readonly batchSize?: number
+  readonly onError?: 'stop' | 'park-stream'
   readonly table?: string
   /** Runs before each event is written. */
   readonly onEvent?: (event: RecordedEvent<(typeof account.events)[number]>) => unknown
@@ -55,6 +56,7 @@ export function totals(version: number, options: TotalsOptions = {}): Projection
     version,
     mode,
     batchSize,
+    onError: options.onError ?? 'stop',
     apply: async ({ tx, events }) => {
       for (const each of events) {
         await onEvent?.(each)

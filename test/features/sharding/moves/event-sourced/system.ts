@@ -62,12 +62,14 @@ export const PROJECTION_TABLES: string = TABLES.map(
 export function versionsIn(
   table: string,
   before: () => Promise<void> | void = () => {},
+  onError: Projection['onError'] = 'stop',
 ): Projection<SqlExecutor> {
   return projection(table, {
     streams: [wallet],
     tables: [table],
     mode: table === 'inlined' ? 'inline' : 'async',
     batchSize: 20,
+    onError,
     async apply({ tx, events }) {
       await before()
       for (const { data, version } of events) {
@@ -89,6 +91,7 @@ const byOwner = ({ input }: { readonly input: { readonly owner: string } }): str
 export function declareEventSourced(
   shards: readonly string[],
   beforeDeferred?: () => Promise<void> | void,
+  onError?: Projection['onError'],
 ): WalletSystem {
   const tables = Object.fromEntries(
     ['entries', 'wallets', ...TABLES].map((name) => [name, 'owner']),
@@ -96,7 +99,7 @@ export function declareEventSourced(
   const database = sharded(plain, { tables, buckets: BUCKETS, shards })
   const walletService = service(wallets, database, {
     streams: [wallet],
-    projections: [versionsIn('inlined'), versionsIn('deferred', beforeDeferred)],
+    projections: [versionsIn('inlined'), versionsIn('deferred', beforeDeferred, onError)],
     shardBy: { deposit: byOwner, read: byOwner, projected: byOwner },
     handlers: {
       async deposit({ tx, streams, input: { owner, request } }) {

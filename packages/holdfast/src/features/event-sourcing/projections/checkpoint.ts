@@ -24,6 +24,7 @@ import {
 } from '../../../db/index.ts'
 import type { Projection, ProjectionId } from '../../../model/index.ts'
 import { EVENT_COLUMNS, type EventRow } from '../streams/index.ts'
+import { NEXT_RETRY_AT, PAGE_BYTES_MAX } from './parked-streams.ts'
 
 /** A locked checkpoint. `generation` and `revision` are decimal numbers. */
 export interface Checkpoint {
@@ -40,8 +41,6 @@ export interface Page {
   /** The last `seq` that the page covers, or `undefined` if the pass ends with this page. */
   readonly continuesAfter: string | undefined
 }
-
-const PAGE_BYTES_MAX = 4 * 1024 * 1024
 
 /** The range of `seq` that one page examines. It limits the time spent on other streams' events. */
 const PAGE_SEQ_RANGE = 100_000
@@ -165,6 +164,13 @@ export function announceBatch({ generation }: Checkpoint): Statement {
   return { text, params: [generation] }
 }
 
+/** Returns the statement that ends a batch which did not move the cursor. It matches no row after another batch. */
+export function keepCheckpoint({ generation, revision }: Checkpoint): Statement {
+  const text = `update hf.projection set revision = revision + 1, crashes = 0, retry_at = null
+    where generation = $1 and revision = $2`
+  return { text, params: [generation, revision] }
+}
+
 /** Records that the next event failed, unless another projector has applied it since. */
 export async function recordFailure(
   database: Database,
@@ -182,7 +188,8 @@ export async function recordFailure(
 /** A SQL expression for when the row `p` of `hf.projection` next needs a batch, or null if never. */
 export const DUE_AT: string = `case when ${IS_SUSPENDED} then null
   when p.state = 'building' or p.target_snapshot is not null
-    or exists (select from hf.projection_backlog(p, 1, false)) then coalesce(p.retry_at, now()) end`
+    or exists (select from hf.projection_backlog(p, 1, false)) then coalesce(p.retry_at, now())
+  else (select greatest(due_at, p.retry_at) from ${NEXT_RETRY_AT} as next (due_at)) end`
 
 /** Returns a SQL condition that matches the rows `p` of these versions. */
 export function isOneOf(

@@ -24,6 +24,7 @@ function combine(one: ProjectionStatus, other: ProjectionStatus): ProjectionStat
     isServing: one.isServing || other.isServing,
     progress: Math.min(one.progress, other.progress),
     pending: one.pending + other.pending,
+    parkedStreams: one.parkedStreams + other.parkedStreams,
     lagMs: Math.max(one.lagMs, other.lagMs),
   }
 }

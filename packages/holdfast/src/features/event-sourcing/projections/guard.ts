@@ -20,8 +20,10 @@ import { quoteTable } from './registration.ts'
 export class ProjectionGuard {
   /** For each declared version, matches the statements that may read it. */
   readonly #patterns: Map<Projection, RegExp>
+  readonly #service: Service
 
-  constructor({ projections }: Service) {
+  constructor(service: Service) {
+    const { projections } = (this.#service = service)
     this.#patterns = new Map(projections.map((each) => [each, matchAnyWord(tableNamesOf(each))]))
   }
 
@@ -42,7 +44,9 @@ export class ProjectionGuard {
         !isHeld(tx, each) && pattern.test(text) ? [each] : [],
       )
       if (suspects.length === 0) return undefined
-      const checks = Promise.all(suspects.map((each) => findUnready(tx, each, access)))
+      const checks = Promise.all(
+        suspects.map((each) => findUnready(this.#service, tx, each, access)),
+      )
       checks.catch(() => undefined)
       return async () => {
         for (const unready of (await checks).flat()) await assertNotRead(tx, unready)
@@ -72,6 +76,7 @@ interface Unready {
 }
 
 async function findUnready(
+  service: Service,
   tx: Transaction,
   projection: Projection,
   access: Access,
@@ -79,7 +84,12 @@ async function findUnready(
   const { name, version } = projection
   try {
     // A live version that lags is not half-built, and the statement has no other one to read.
-    await holdLiveVersion(tx, { name, versions: [version], choose: ([live]) => live }, access)
+    await holdLiveVersion(
+      service,
+      tx,
+      { name, versions: [version], choose: ([live]) => live },
+      access,
+    )
     return []
   } catch (error) {
     if (!isHoldfastError(error, 'HF_PROJECTION_NOT_READY')) throw error

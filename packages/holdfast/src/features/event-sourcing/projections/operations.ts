@@ -13,6 +13,7 @@ import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
 import { assertNotMoving } from './buckets.ts'
 import { lockForClearing } from './clearing-lock.ts'
+import { retryParked } from './parked-streams.ts'
 import { quoteTable } from './registration.ts'
 
 /** The lock wait outlasts a batch. */
@@ -21,19 +22,19 @@ const CLEAR_TIMEOUTS = { timeoutMs: 3_600_000, lockTimeoutMs: 60_000 }
 
 const UNKNOWN: Operator = { actor: 'unknown' }
 
-/** Ends the backoff of a failing version. Returns false if it is not failing. */
+/** Ends the backoff of a failing version and of its parked streams. Returns false if it is not failing. */
 export async function retryProjection(
   database: Database,
   id: ProjectionId,
   operator: Operator = UNKNOWN,
 ): Promise<boolean> {
   return database.transaction({ timeoutMs: 5_000 }, async (tx) => {
-    const { rowCount } = await tx.query(
-      'update hf.projection set retry_at = null where name = $1 and version = $2 and attempts > 0',
-      [id.name, id.version],
-    )
-    if (rowCount > 0) tx.beforeCommit(audit(operator, id, 'retry'))
-    return rowCount > 0
+    const text =
+      'update hf.projection set retry_at = null where name = $1 and version = $2 and attempts > 0'
+    const results = await tx.queryAll([{ text, params: [id.name, id.version] }, retryParked(id)])
+    const isFailing = results.some(({ rowCount }) => rowCount > 0)
+    if (isFailing) tx.beforeCommit(audit(operator, id, 'retry'))
+    return isFailing
   })
 }
 
@@ -106,7 +107,9 @@ const STOP = `
     attempts = 0, crashes = 0, retry_at = null, last_error = null
   where name = $1 and version = $2`
 
-const DELETE_POSITIONS = 'delete from hf.projection_position where projection = $1'
+const DELETE_POSITIONS = `
+  with parked as (delete from hf.projection_parked where projection = $1)
+  delete from hf.projection_position where projection = $1`
 
 /** TRUNCATE would be faster, but a transaction with an older snapshot would see empty tables. */
 async function deleteRows(tx: Transaction, id: ProjectionId, condition: string): Promise<void> {

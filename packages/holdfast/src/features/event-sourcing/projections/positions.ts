@@ -27,16 +27,20 @@ export async function claimEvents(
   rows: readonly EventRow[],
 ): Promise<readonly EventRow[]> {
   if (rows.length === 0) return rows
-  const latest = [...new Map(rows.map((row) => [streamKeyOf(row), row])).values()]
-  const columns = (['stream', 'tenant', 'streamId', 'version'] as const).map((column) =>
-    latest.map((row) => row[column]),
-  )
   const advanced = await tx.frameworkQuery<StreamRef & { previous: number }>(ADVANCE, [
     projectionLabel(projection),
-    ...columns,
+    ...toLatestColumns(rows),
   ])
   const applied = new Map(advanced.rows.map((row) => [streamKeyOf(row), row.previous]))
   return rows.filter((row) => row.version > (applied.get(streamKeyOf(row)) ?? Infinity))
+}
+
+/** Returns the stream, tenant, ID and version of each stream's last row, as one array per column. */
+export function toLatestColumns(rows: readonly EventRow[]): readonly unknown[][] {
+  const latest = [...new Map(rows.map((row) => [streamKeyOf(row), row])).values()]
+  return (['stream', 'tenant', 'streamId', 'version'] as const).map((column) =>
+    latest.map((row) => row[column]),
+  )
 }
 
 /** Returns a key for the stream of a row. PostgreSQL text cannot contain its separator. */

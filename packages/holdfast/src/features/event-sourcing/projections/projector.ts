@@ -2,7 +2,8 @@
  * Applies one version of a projection in the background, one batch per transaction.
  *
  * Invariant P6: no event is skipped. After a failure the batch is halved until a single event
- * fails. The projection then stops at that event, records the error, and retries with a backoff.
+ * fails. The projection then stops at that event, or parks its stream (`parked-streams.ts`), and
+ * retries it with a backoff.
  */
 import type { ServiceContext } from '../../../execution/context/index.ts'
 import { findDatabaseError, type Transaction, type TransactionOptions } from '../../../db/index.ts'
@@ -30,11 +31,13 @@ import {
   advanceCheckpoint,
   announceBatch,
   type Checkpoint,
+  keepCheckpoint,
   lockCheckpoint,
   readPage,
   recordFailure,
 } from './checkpoint.ts'
 import { CrashWatch, PARKED, type Turn } from './crash-watch.ts'
+import { advanceParked, parkStream, readParkedEvents, withoutParked } from './parked-streams.ts'
 import { claimEvents } from './positions.ts'
 
 /** This also bounds how long a frozen process can keep the checkpoint locked. */
@@ -54,6 +57,8 @@ export type BatchResult = 'more' | 'done' | 'busy'
 interface Batch {
   readonly checkpoint: Checkpoint
   readonly rows: readonly EventRow[]
+  /** True if they belong to a parked stream. */
+  readonly isRetry: boolean
   readonly context: OperationContext
 }
 
@@ -105,16 +110,23 @@ export class Projector {
         const checkpoint = await lockCheckpoint(tx, this.projection, this.#watch.announced)
         if (checkpoint === undefined) return 'busy'
         const isSingle = this.#watch.isSuspect(checkpoint) || checkpoint.attempts > 0
-        const page = await readPage(tx, checkpoint, isSingle ? 1 : this.#limit)
-        const { rows } = page
-        const verdict = rows.length === 0 ? 'apply' : this.#watch.decide(checkpoint)
-        if (verdict === 'park') started.parked = { checkpoint, rows }
+        const limit = isSingle ? 1 : this.#limit
+        // Retries come first, so that the batch after a crash has the same events.
+        const retried = mode === 'async' ? await readParkedEvents(tx, this.projection, limit) : []
+        const page = retried.length === 0 ? await readPage(tx, checkpoint, limit) : undefined
+        const batch = { checkpoint, rows: page?.rows ?? retried, isRetry: page === undefined }
+        const last = batch.rows.at(-1)
+        const verdict = last === undefined ? 'apply' : this.#watch.decide(checkpoint)
+        if (verdict === 'park') started.parked = batch
         if (verdict === 'announce') tx.beforeCommit(announceBatch(checkpoint))
         if (verdict !== 'apply') return verdict === 'announce' ? 'announced' : 'busy'
-        if (rows.length > 0)
-          await this.#apply(tx, rows, (context) => (started.batch = { checkpoint, rows, context }))
-        tx.beforeCommit(advanceCheckpoint(checkpoint, page))
-        return checkpoint.isInPass || page.continuesAfter !== undefined ? 'more' : 'done'
+        if (last !== undefined) {
+          await this.#apply(tx, batch, (context) => (started.batch = { ...batch, context }))
+          if (batch.isRetry) tx.beforeCommit(advanceParked(this.projection, last))
+        }
+        tx.beforeCommit(page ? advanceCheckpoint(checkpoint, page) : keepCheckpoint(checkpoint))
+        const isDone = page && !checkpoint.isInPass && page.continuesAfter === undefined
+        return isDone ? 'done' : 'more'
       })
       if (started.parked !== undefined) await this.#park(started.parked)
       if (result !== 'announced')
@@ -128,7 +140,7 @@ export class Projector {
 
   async #apply(
     tx: Transaction,
-    rows: readonly EventRow[],
+    { rows, isRetry }: Omit<Batch, 'context'>,
     onStart: (context: OperationContext) => void,
   ): Promise<void> {
     const { service, world, tracer } = this.#serviceContext
@@ -148,7 +160,8 @@ export class Projector {
     try {
       await runInContext(context, () =>
         forEachBucket(this.#serviceContext, tx, { projection, rows }, async (own) => {
-          const due = projection.mode === 'inline' ? await claimEvents(tx, projection, own) : own
+          const selectDue = projection.mode === 'inline' ? claimEvents : withoutParked
+          const due = isRetry ? own : await selectDue(tx, projection, own)
           await applyEvents(this.#serviceContext, tx, projection, due)
         }),
       )
@@ -168,7 +181,8 @@ export class Projector {
     reportError(this.#serviceContext, projectionOperation(service.name, this.projection), error)
   }
 
-  async #handleFailure({ checkpoint, rows, context }: Batch, cause: unknown): Promise<BatchResult> {
+  async #handleFailure(batch: Batch, cause: unknown): Promise<BatchResult> {
+    const { checkpoint, rows, isRetry, context } = batch
     const { database, world } = this.#serviceContext
     const failure = projectionFailedError(this.projection, rows, cause)
     const limit = this.#limit
@@ -186,14 +200,31 @@ export class Projector {
     const { operation, trace } = context
     const { traceId } = trace
     runInContext(context, () => reportError(this.#serviceContext, operation, error, { traceId }))
-    const delayMs = exponentialBackoffMs(RETRY_MS.min, checkpoint.attempts, RETRY_MS.max)
+    const detail = `${failure.detail}; see the service log, under trace ${traceId}`
     // A newer release may be running that can read the event, and it must not wait for this one.
     const isOwnFailure = isHoldfastError(cause, 'HF_STREAM_UNREADABLE')
+    if (isRetry || (this.projection.onError === 'park-stream' && !isOwnFailure)) {
+      await this.#parkStreams(batch, detail)
+      return 'more'
+    }
+    const delayMs = exponentialBackoffMs(RETRY_MS.min, checkpoint.attempts, RETRY_MS.max)
     if (isOwnFailure) this.#ownBackoff = Deadline.in(world.clock, delayMs)
     await recordFailure(database, checkpoint, {
-      error: `${failure.detail}; see the service log, under trace ${traceId}`,
+      error: detail,
       delayMs: isOwnFailure ? 0 : delayMs,
     })
     return 'done'
+  }
+
+  /** Does nothing if another projector has run a batch since. Events from different shards can share a page of one. */
+  async #parkStreams({ checkpoint, rows }: Batch, error: string): Promise<void> {
+    const { projection } = this
+    await this.#serviceContext.database.transaction({ timeoutMs: BATCH_TIMEOUT_MS }, async (tx) => {
+      const [kept] = await tx.queryAll([keepCheckpoint(checkpoint)])
+      if (kept?.rowCount !== 1) return
+      await forEachBucket(this.#serviceContext, tx, { projection, rows }, async (own) => {
+        await tx.queryAll(own.map((row) => parkStream(projection, row, error)))
+      })
+    })
   }
 }

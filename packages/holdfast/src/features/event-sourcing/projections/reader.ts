@@ -7,6 +7,7 @@
  * Invariants:
  *   P8. A transaction never commits after reading a version that was being built or cleared.
  *   P9. An inline version is read only if it includes every committed event.
+ *   P14. A response is marked as stale if its handler may have read rows that have stopped changing.
  */
 import type { Transaction } from '../../../db/index.ts'
 import type { Access } from '../../../execution/context/index.ts'
@@ -18,7 +19,9 @@ import {
   type ProjectionReader,
   type Service,
 } from '../../../model/index.ts'
+import { currentContext } from '../../../telemetry/index.ts'
 import { preventClearing } from './clearing-lock.ts'
+import { PARKED_STREAMS } from './parked-streams.ts'
 
 /** A version that has been built. */
 export interface LiveVersion {
@@ -26,6 +29,8 @@ export interface LiveVersion {
   readonly isInline: boolean
   /** The age of the oldest event that it has not applied, or null if there is none. */
   readonly lagMs: number | null
+  /** The same for the events of parked streams. */
+  readonly parkedMs: number | null
 }
 
 /** A version is this far behind if it is failing, or if no running release has declared it. */
@@ -36,7 +41,12 @@ export function chooseVersion<V extends LiveVersion>(live: readonly V[]): V | un
   const usable = live
     .filter(({ isInline, lagMs }) => !isInline || lagMs === null)
     .toSorted((one, other) => other.version - one.version)
-  return usable.find(({ lagMs }) => (lagMs ?? 0) <= STALE_MS) ?? usable[0]
+  return usable.find((each) => behindMs(each) <= STALE_MS) ?? usable[0]
+}
+
+/** Returns the age of the oldest event that a version lacks, or 0. */
+export function behindMs({ lagMs, parkedMs }: LiveVersion): number {
+  return Math.max(0, lagMs ?? 0, parkedMs ?? 0)
 }
 
 /** The versions that each transaction may read, by their labels. */
@@ -75,7 +85,7 @@ async function readVersion(
   const versions = service.projections.flatMap((each) => (each.name === name ? each.version : []))
   if (versions.length === 0)
     throw invalidDeclaration(`service '${service.name}'`, `there is no projection '${name}'`)
-  return holdLiveVersion(tx, { name, versions, choose: chooseVersion }, access)
+  return holdLiveVersion(service, tx, { name, versions, choose: chooseVersion }, access)
 }
 
 interface Choice {
@@ -91,6 +101,7 @@ interface Choice {
  * @throws HF_PROJECTION_NOT_READY (effect none)
  */
 export async function holdLiveVersion(
+  { tenancy }: Service,
   tx: Transaction,
   { name, versions, choose }: Choice,
   access: Access,
@@ -98,12 +109,14 @@ export async function holdLiveVersion(
   // A business error discards the check below, and is stored. A command therefore needs the lock.
   const locks =
     access === 'read-write' ? versions.map((version) => preventClearing({ name, version })) : []
+  const context = currentContext()
+  const tenant = (tenancy && context?.principal?.tenant) ?? null
   const results = await tx.frameworkQueryAll([
     ...locks,
-    { text: SELECT_LIVE, params: [name, versions] },
+    { text: SELECT_LIVE, params: [name, versions, tenant] },
   ])
   // The statement determines the row type.
-  const rows = (results.at(-1)?.rows ?? []) as readonly (LiveVersion & { generation: string })[]
+  const rows = (results.at(-1)?.rows ?? []) as readonly LiveRow[]
   const chosen = choose(rows)
   if (chosen === undefined) {
     throw new HoldfastError('HF_PROJECTION_NOT_READY', {
@@ -111,6 +124,7 @@ export async function holdLiveVersion(
       retryAfterMs: rows.length === 0 ? 1_000 : 250,
     })
   }
+  if (chosen.isFailing || chosen.parkedMs !== null) context?.onStaleRead?.(behindMs(chosen))
   // This raises a conflict if a rebuild has begun since, and the transaction runs again (P8).
   tx.beforeCommit({ text: 'select hf.assert_projection($1)', params: [chosen.generation] })
   const held = heldByTransaction.get(tx) ?? new Set()
@@ -118,10 +132,22 @@ export async function holdLiveVersion(
   return chosen.version
 }
 
-// The lag of a single asynchronous version would not change the choice, so it is not measured.
+interface LiveRow extends LiveVersion {
+  readonly generation: string
+  readonly isFailing: boolean
+}
+
+/** Another tenant's parked stream can matter only if a table has no row-level security. */
+const SEES_ONLY_TENANT = `$3::text is not null and not exists (select from unnest(tables) as listed where not (
+  select relrowsecurity from pg_class where oid = to_regclass(concat('"', replace(listed, '.', '"."'), '"'))))`
+
+// The lag of a single healthy asynchronous version would change nothing, so it is not measured.
 const SELECT_LIVE = `
-  select version, generation::text, is_inline as "isInline",
-    case when is_inline or cardinality($2::int[]) > 1 then (
+  select version, generation::text, is_inline as "isInline", attempts > 0 as "isFailing",
+    case when is_inline or attempts > 0 or cardinality($2::int[]) > 1 then (
       select date_part('epoch', now() - min(recorded_at)) * 1000
-      from hf.projection_backlog(p, 1, is_inline)) end as "lagMs"
+      from hf.projection_backlog(p, 1, is_inline)) end as "lagMs",
+    (select date_part('epoch', now() - case when ${SEES_ONLY_TENANT}
+       then (select min(missing_since) from ${PARKED_STREAMS} and tenant = $3) else missing_since end) * 1000
+     from ${PARKED_STREAMS} order by missing_since limit 1) as "parkedMs"
   from hf.projection p where name = $1 and version = any($2::int[]) and state = 'live'`

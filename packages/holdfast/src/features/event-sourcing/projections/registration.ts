@@ -8,6 +8,7 @@ import { type Database, IS_MOVING_SQL, type Transaction } from '../../../db/inde
 import { HoldfastError } from '../../../base/errors/index.ts'
 import { type Projection, type ProjectionId, projectionLabel } from '../../../model/index.ts'
 import { PREVENT_JOINING } from './buckets.ts'
+import { retryParked } from './parked-streams.ts'
 
 const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
 
@@ -27,7 +28,7 @@ interface Registered {
 }
 
 /**
- * Creates the checkpoint of a version, or checks the existing one. A failing version is retried at
+ * Creates the checkpoint of a version, or checks the existing one. A failing version or stream is retried at
  * once, because this release may contain the fix.
  *
  * @throws HF_PROJECTION_RELEASE_REFUSED (effect none)
@@ -53,6 +54,7 @@ export async function registerProjection(
       throw refusal(projection, `was built with ${before}, and its tables have changed`)
     }
     if (stored.isFailing) await tx.query(END_BACKOFF, [name, version])
+    tx.beforeCommit(retryParked(projection))
     return undefined
   })
 }

@@ -9,21 +9,23 @@ import {
   type Service,
 } from '../../../model/index.ts'
 import type { ProjectionStatus } from '../../../model/index.ts'
-import { chooseVersion } from './reader.ts'
+import { PARKED_STREAMS } from './parked-streams.ts'
+import { behindMs, chooseVersion, type LiveVersion } from './reader.ts'
 
-type Row = Omit<ProjectionStatus, 'mode' | 'status' | 'isServing' | 'lagMs'> & {
-  readonly state: 'clearing' | 'building' | 'live'
-  readonly isInline: boolean
-  readonly lagMs: number | null
-}
+type Row = Omit<ProjectionStatus, 'mode' | 'status' | 'isServing' | 'lagMs'> &
+  LiveVersion & { readonly state: 'clearing' | 'building' | 'live' }
 
 const SELECT_STATUS = `
-  select name, version, state, is_inline as "isInline", attempts, last_error as "lastError",
-    backlog.pending, date_part('epoch', now() - backlog.oldest) * 1000 as "lagMs",
+  select name, version, state, is_inline as "isInline", greatest(p.attempts, first_parked.attempts) as attempts,
+    coalesce(p.last_error, first_parked.last_error) as "lastError", parked.streams as "parkedStreams",
+    date_part('epoch', now() - first_parked.missing_since) * 1000 as "parkedMs",
+    backlog.pending + parked.pending as pending, date_part('epoch', now() - backlog.oldest) * 1000 as "lagMs",
     case when state = 'live' then 1 when state = 'clearing' then 0 when applied_epoch >= 0 then 0.99
       else coalesce(0.99 * (next_seq - first_seq) / (last_seq - first_seq + 1), 0) end::float8 as progress
   from hf.projection p, lateral (select count(*)::int as pending, min(recorded_at) as oldest
-    from hf.projection_backlog(p, 10000, is_inline)) as backlog
+    from hf.projection_backlog(p, 10000, is_inline)) as backlog,
+    lateral (select count(*)::int as streams, coalesce(sum(last_version - s.version), 0)::int as pending from ${PARKED_STREAMS}) as parked
+    left join lateral (select attempts, last_error, missing_since from ${PARKED_STREAMS} order by missing_since limit 1) as first_parked on true
   order by name, version limit 1000`
 
 /** Returns the declared and the stored versions, by name and version. @throws HF_DB_* */
@@ -38,13 +40,13 @@ export async function listProjections(
   const declared = new Set(service.projections.map(projectionLabel))
   const live = rows.filter((row) => row.state === 'live' && declared.has(projectionLabel(row)))
   const stored = rows.map((row): ProjectionStatus => {
-    const { state, isInline, lagMs, ...shared } = row
-    const own = row.attempts > 0 ? 'failing' : state
+    const { state, isInline, lagMs: _lagMs, parkedMs: _parkedMs, ...shared } = row
+    const own = row.attempts > 0 || row.parkedStreams > 0 ? 'failing' : state
     return Object.assign(shared, {
       mode: isInline ? 'inline' : 'async',
       status: declared.has(projectionLabel(row)) ? own : 'undeclared',
       isServing: chooseVersion(live.filter(({ name }) => name === row.name)) === row,
-      lagMs: Math.max(0, Math.round(lagMs ?? 0)),
+      lagMs: Math.round(behindMs(row)),
     } as const)
   })
   const labels = new Set(rows.map(projectionLabel))
@@ -58,6 +60,6 @@ export function byNameAndVersion(one: ProjectionId, other: ProjectionId): number
 }
 
 function describeNew({ name, version, mode }: Projection): ProjectionStatus {
-  const counts = { progress: 0, pending: 0, lagMs: 0, attempts: 0 }
+  const counts = { progress: 0, pending: 0, lagMs: 0, attempts: 0, parkedStreams: 0 }
   return { name, version, mode, status: 'new', isServing: false, lastError: null, ...counts }
 }

@@ -13,7 +13,8 @@ const IS_NOT_APPLIED_INLINE = `e.version > coalesce((select s.version from hf.pr
         where (s.projection, s.stream, s.tenant, s.stream_id) = (label, e.stream, e.tenant, e.stream_id)), 0)`
 
 /** The rows of a bucket that is arriving or has left are incomplete, and need no projecting. */
-const IS_HERE = `(e.bucket < 0 or (select b.state from hf.shard_bucket b where b.bucket = e.bucket) in ('owned', 'sealed'))`
+export const isHereSql = (row: string): string =>
+  `(${row}.bucket < 0 or (select b.state from hf.shard_bucket b where b.bucket = ${row}.bucket) in ('owned', 'sealed'))`
 
 const VARIABLES = `label text collate "C" := concat(p.name, '@', p.version);
   here text collate "C" := hf.shard_origin();`
@@ -66,6 +67,28 @@ comment on table  hf.projection_position          is 'Last event of each stream 
 comment on column hf.projection_position.projection is 'name@version, which is the same on all shards';
 comment on column hf.projection_position.previous is 'version before the last update, so that one statement can advance it and return the old value';
 
+create table hf.projection_parked (
+  projection    text collate "C" not null,
+  stream        text collate "C" not null,
+  tenant        text collate "C" not null,
+  stream_id     text collate "C" not null,
+  version       int not null,
+  last_version  int not null,
+  missing_since timestamptz not null,
+  attempts      int not null default 1,
+  retry_at      timestamptz not null default clock_timestamp() + interval '1 second',
+  last_error    text not null,
+  ${BUCKET_COLUMN},
+  primary key (projection, stream, tenant, stream_id)
+);
+create index projection_parked_due    on hf.projection_parked (projection, retry_at);
+create index projection_parked_oldest on hf.projection_parked (projection, missing_since);
+create index projection_parked_tenant on hf.projection_parked (projection, tenant, missing_since);
+comment on table  hf.projection_parked               is 'The streams that a projection has set aside, because it could not apply one of their events';
+comment on column hf.projection_parked.version       is 'Last event that has been applied';
+comment on column hf.projection_parked.last_version  is 'Last event that the checkpoint has passed';
+comment on column hf.projection_parked.missing_since is 'When the event that first failed was recorded';
+
 create function hf.projection_page(p hf.projection, max_seq bigint, max_rows int, skips_inline boolean)
 returns setof hf.stream_event language plpgsql stable ${INDEX_SCANS_ONLY} as $$
 declare
@@ -76,7 +99,7 @@ begin
       and case when e.origin <> here then p.applied_epoch < 0 else
         (e.epoch < p.target_epoch or e.epoch = p.target_epoch and pg_visible_in_snapshot(e.xid, p.target_snapshot))
         and (e.epoch > p.applied_epoch or e.epoch = p.applied_epoch and not pg_visible_in_snapshot(e.xid, p.applied_snapshot)) end
-      and ${IS_HERE} and (not skips_inline or ${IS_NOT_APPLIED_INLINE})
+      and ${isHereSql('e')} and (not skips_inline or ${IS_NOT_APPLIED_INLINE})
     order by e.seq fetch first (max_rows) rows with ties;
 end $$;
 comment on function hf.projection_page is 'The next events of the current pass';
@@ -101,7 +124,7 @@ begin
       cross join unnest(p.streams) as declared (stream)
       cross join lateral (select e.seq, e.recorded_at, e.bucket from hf.stream_event e
         where e.stream = declared.stream and e.origin = here and e.epoch = xids.epoch and e.xid between xids.low and xids.high
-          and ${IS_HERE} and (not skips_inline or ${IS_NOT_APPLIED_INLINE})
+          and ${isHereSql('e')} and (not skips_inline or ${IS_NOT_APPLIED_INLINE})
         order by e.xid offset 0) as unseen
     limit max_rows;
 end $$;

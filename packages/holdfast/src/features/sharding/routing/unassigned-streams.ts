@@ -31,7 +31,7 @@ export async function assignStreams(
   if (sharding === undefined || service.streams.length === 0) return
   for (const table of STREAM_BUCKET_TABLES) {
     const [select, update] = [selectSql(table), updateSql(table)]
-    const leading = table === 'projection_position' ? await listProjections(database) : [null]
+    const leading = table.startsWith('projection_') ? await listProjections(database) : [null]
     for (const projection of leading) {
       for (let after: readonly string[] = ['', '', '']; ;) {
         const { rows } = await database.query<StreamRow>(select, [projection, ...after], TIMEOUT)
@@ -46,16 +46,16 @@ export async function assignStreams(
   }
 }
 
-/** The primary key of positions begins with the projection, so they are paged by projection. */
+/** The primary key of positions and parked streams begins with the projection, so they are paged by projection. */
 async function listProjections(database: Database): Promise<readonly string[]> {
   const { rows } = await database.query<{ label: string }>(
-    `select concat(name, '@', version) as label from hf.projection where is_inline order by 1`,
+    `select concat(name, '@', version) as label from hf.projection order by 1`,
   )
   return rows.map(({ label }) => label)
 }
 
 function isUnassigned(table: string): string {
-  const isOfProjection = table === 'projection_position' ? 'projection = $1' : '$1::text is null'
+  const isOfProjection = table.startsWith('projection_') ? 'projection = $1' : '$1::text is null'
   return `own.bucket = ${UNASSIGNED_BUCKET} and ${isOfProjection}`
 }
 
