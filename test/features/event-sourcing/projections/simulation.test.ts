@@ -103,6 +103,11 @@ test('streams that are parked under all faults receive each event once and in or
       },
     })
 
+  const errors = [1, 2].map((version) => ({
+    operation: `ledger.projection:totals@${version}`,
+    error: /not yet/,
+  }))
+
   await findProtectedRun(
     {
       recorded: 1,
@@ -110,6 +115,6 @@ test('streams that are parked under all faults receive each event once and in or
       isReached: ({ coverage }) => failures > 0 && coverage.some(({ faults }) => faults['crash']),
     },
     (seeds: readonly number[]) =>
-      simulate(release([failing(1), failing(2)]), { ...scenario(false), seeds }),
+      simulate(release([failing(1), failing(2)]), { ...scenario(false), seeds, allow: { errors } }),
   )
 })
