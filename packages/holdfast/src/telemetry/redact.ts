@@ -150,6 +150,8 @@ function describeError(error: Error): object {
 /** Returns the message of an error without the values that it is known to quote (R2). */
 export function redactMessage(error: Error): string {
   if (isHoldfastError(error)) return error.message
+  // Some clients copy a response's body, or its absence, into `message`.
+  if (typeof error.message !== 'string') return '[the message is not text]'
   if (involvesDatabase(error)) return '[withheld, because it can contain row values]'
   // `JSON.parse` quotes its input.
   if (error instanceof SyntaxError && error.message.endsWith('is not valid JSON'))

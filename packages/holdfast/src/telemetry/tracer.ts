@@ -51,7 +51,8 @@ export function isSpan(trace: Trace | undefined): trace is Span {
 /** Returns the value of `error.type` for a thrown value. It never contains a message. */
 export function errorTypeOf(error: unknown): string {
   if (isHoldfastError(error)) return error.code
-  return error instanceof Error && /^\w{1,64}$/.test(error.name) ? error.name : '_OTHER'
+  const name: unknown = error instanceof Error && error.name
+  return typeof name === 'string' && /^\w{1,64}$/.test(name) ? name : '_OTHER'
 }
 
 /** Ends the span when `work` settles, and returns `work` itself (T2). */

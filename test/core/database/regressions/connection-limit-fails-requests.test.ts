@@ -67,3 +67,12 @@ test('a pool without any connection reports the limit instead of waiting', async
 
   await assert.rejects(pool.acquire(3_600_000), { message: /too many connections/ })
 })
+
+test('G5: a dedicated pool, which renews leases, borrows a connection', async (t) => {
+  const { pool } = await openLimited(t, 2)
+  await runTogether(pool, 2)
+  const dedicated = pool.openDedicated?.() ?? assert.fail()
+  t.after(() => dedicated.close())
+
+  assert.deepEqual(await Promise.all([runTogether(pool, 10), runTogether(dedicated, 3)]), [10, 3])
+})

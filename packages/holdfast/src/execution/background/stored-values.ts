@@ -17,7 +17,7 @@ import {
   unstorable,
   validate,
 } from '../../model/serialization/index.ts'
-import { redactMessage } from '../../telemetry/index.ts'
+import { redactMessage, redactText } from '../../telemetry/index.ts'
 import { parsePrincipal } from '../auth/index.ts'
 
 const ID_CHARS_MAX = 255
@@ -123,14 +123,22 @@ export class StoredValues {
   }
 }
 
-/** Describes an error in one bounded line that PostgreSQL can store and a log can show. */
+/** Describes any thrown value in one bounded line that PostgreSQL can store and a log can show. It never throws. */
 export function describeError(error: unknown): string {
-  if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
-  if (!(error instanceof Error)) return `a ${typeof error}`
-  // `fetch` gives its reason, such as ECONNREFUSED, only there.
-  const code: unknown = Reflect.get(Object(error.cause), 'code')
-  const reason = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) ? ` (${code})` : ''
-  return toStoredText(`${error.name}: ${redactMessage(error)}${reason}`)
+  try {
+    if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
+    if (!(error instanceof Error)) {
+      const message: unknown = Object(error).message ?? error
+      const isText = typeof message === 'string' && message !== ''
+      return isText ? toStoredText(redactText(message)) : `a value of type ${typeof error}`
+    }
+    // `fetch` gives its reason, such as ECONNREFUSED, only in the cause, and a socket can give it without a message.
+    const code: unknown = Object(error.message === '' ? error : error.cause).code
+    const reason = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) ? ` (${code})` : ''
+    return toStoredText(`${error.name}: ${redactMessage(error)}${reason}`)
+  } catch {
+    return 'an error that cannot be read'
+  }
 }
 
 /** Shortens and escapes text from an untrusted source. */

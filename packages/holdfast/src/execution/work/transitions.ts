@@ -58,7 +58,7 @@ const DUE_AT = `greatest(${atMs('$7')}, ${inMs('$8')})`
 
 /** Gives up a lease. Returns the item's new status, unless the lease was lost. @throws HF_DB_* */
 export async function release(
-  database: Database,
+  database: Pick<Database, 'queryAll'>,
   table: string,
   lease: Lease,
   ending: Release,
