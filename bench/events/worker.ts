@@ -11,6 +11,9 @@ import { INBOX_TABLE, ORDERS_TABLE, SHIPMENTS_TABLE, type StartPipeline } from '
 
 const [, , name = '', source = '', target = '', kafkaUrl] = process.argv
 
+// In development, each deferred statement captures a stack.
+process.env['NODE_ENV'] = 'production'
+
 const consumed = new EventCounter()
 /** The scheduled time of each order that is in flight during a steady load. */
 const dueMsByOrderId = new Map<string, number>()

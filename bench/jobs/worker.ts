@@ -14,6 +14,9 @@ const SINGLE_JOBS = { count: 21, pauseMs: 10 }
 
 const [, , name = '', url = '', redis = ''] = process.argv
 
+// In development, each deferred statement captures a stack.
+process.env['NODE_ENV'] = 'production'
+
 const completed = new EventCounter()
 let startedMs = 0
 

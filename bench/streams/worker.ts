@@ -7,6 +7,9 @@ import { CONCURRENCY, type StartStore, STREAM_LENGTH } from './store.ts'
 
 const [, , name = '', databaseUrl = ''] = process.argv
 
+// In development, each deferred statement captures a stack.
+process.env['NODE_ENV'] = 'production'
+
 const start =
   name === 'holdfast'
     ? (await import('./holdfast.ts')).startHoldfast

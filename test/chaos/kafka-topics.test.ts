@@ -211,7 +211,7 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
 test('an oversized message becomes a dead letter with its position (kafka-compressed-batch-exhausts-memory)', async () => {
   await using shop = await deploy('oversized')
   const send = (key: string, megabytes: number, count = 1) => {
-    const message = { topic: 'oversized.in', key, value: 'x'.repeat(megabytes * 1e6) }
+    const message = { topic: `${shop.name}.in`, key, value: 'x'.repeat(megabytes * 1e6) }
     return producer.send({ compression: 'zstd', messages: upTo(count).map(() => message) })
   }
   await send('a', 150)

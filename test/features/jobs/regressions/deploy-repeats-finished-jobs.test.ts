@@ -86,9 +86,9 @@ test('a function that stops early at the end of the grace period is logged, and 
     await sleep(1_000)
     await rig.cluster.stop(0)
     assert.equal(await rig.count(`status = 'ready' and failures = 0`), 1)
+    assert.match(messages.join('\n'), /job \S+ is being handed over .* may run again/)
   }
   await simulateJobs(send, script, { onLog: ({ message }) => void messages.push(message) })
-  assert.match(messages.join('\n'), /job \S+ is being handed over .* may run again/)
 })
 
 test('a function that outlasts the shutdown keeps its place for a lease, and has not crashed', async () => {

@@ -82,14 +82,17 @@ export function readRecords({ batches, aborted }: FetchResponse, from: Position)
       offset: batch.firstOffset + BigInt(delta + 1),
     })
     const end = after(batch.lastOffsetDelta)
-    const data = batch.count === 0 ? undefined : decompress(batch.codec, batch.data)
-    if (data === undefined && batch.count > 1) {
+    const data = batch.count === 0 ? Buffer.alloc(0) : decompress(batch.codec, batch.data)
+    if (data === undefined) {
       if (next !== from) break
       const reason = `the ${batch.count} messages from offset ${batch.firstOffset} on exceed ${BATCH_BYTES_MAX} bytes when they are decompressed`
-      return { kind: 'lost', reason, next: end }
+      if (batch.count > 1) return { kind: 'lost', reason, next: end }
+      return {
+        kind: 'records',
+        records: [{ ...NO_CONTENT, problem: TOO_LARGE, next: end }],
+        next: end,
+      }
     }
-    if (data === undefined && batch.count === 1)
-      records.push({ ...NO_CONTENT, problem: TOO_LARGE, next: end })
     for (const { delta, content } of splitRecords(data)) {
       // Kafka returns whole batches, and the first one can begin before the position.
       if (after(delta).offset <= from.offset) continue
@@ -152,8 +155,7 @@ function* withoutAborted(
   }
 }
 
-function* splitRecords(data: Buffer | undefined): Generator<{ delta: number; content: Buffer }> {
-  if (data === undefined) return
+function* splitRecords(data: Buffer): Generator<{ delta: number; content: Buffer }> {
   for (const reader = Reader.from(data); reader.remaining > 0;) {
     const length = reader.readVarInt()
     const end = reader.position + length

@@ -109,7 +109,11 @@ const GAUGES = {
     '{fraction}',
     'Part of the history that is applied',
   ],
-  projectionFailing: ['holdfast.projection.failing', '{projection}', '1 if stopped at an event'],
+  projectionFailing: [
+    'holdfast.projection.failing',
+    '{projection}',
+    '1 if it or one of its streams is stopped at an event',
+  ],
   jobs: ['holdfast.jobs', '{job}', 'Unfinished and failed jobs in each state'],
   stuckJobs: ['holdfast.jobs.stuck', '{job}', 'Jobs that keep failing or postponing themselves'],
   queueAge: ['holdfast.job.queue.age', 's', 'Time for which the oldest due job has waited'],

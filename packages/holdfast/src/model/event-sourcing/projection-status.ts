@@ -9,8 +9,8 @@ export interface ProjectionStatus {
   readonly mode: 'async' | 'inline'
   /**
    * `new`: no instance has started with it. `clearing`: a rebuild is deleting its rows. `building`:
-   * it is applying the history. `failing`: it has stopped at an event, or has parked streams. `undeclared`: this release
-   * does not declare it, but its tables may still have rows.
+   * it is applying the history. `failing`: it has stopped at an event, or has parked streams.
+   * `undeclared`: this release does not declare it, but its tables may still have rows.
    */
   readonly status: 'new' | 'clearing' | 'building' | 'live' | 'failing' | 'undeclared'
   /** True if this release's handlers read this version. */

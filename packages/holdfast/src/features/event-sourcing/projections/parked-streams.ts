@@ -5,9 +5,9 @@
  * which ones those are. The row moves with its bucket, so another shard can apply them.
  *
  * Invariants:
- *   K1. Each event that the checkpoint has passed is either applied, or after `version` and up to
- *       `last_version` of its stream's row. Those columns change only under the checkpoint's lock.
- *   K2. A stream is retried only while its shard owns the bucket, because a move does not wait for it.
+ *   P15. Each event that the checkpoint has passed is either applied, or after `version` and up to
+ *        `last_version` of its stream's row. Those columns change only under the checkpoint's lock.
+ *   P16. A stream is retried only while its shard owns the bucket, because a move does not wait for it.
  */
 import { isHeldSql, isOwnedSql, type Statement, type Transaction } from '../../../db/index.ts'
 import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
@@ -55,7 +55,7 @@ const PASS = `
   where (projection, s.stream, s.tenant, stream_id) = ($1, given.stream, given.tenant, given.id)
   returning s.stream, s.tenant, stream_id as "streamId"`
 
-/** Records the events of parked streams for later (K1), and returns the others. */
+/** Records the events of parked streams for later (P15), and returns the others. */
 export async function withoutParked(
   tx: Transaction,
   id: ProjectionId,
@@ -76,7 +76,7 @@ const SELECT_DUE = `
       and version <= least(s.last_version, s.version + case s.attempts when 0 then $2 else 1 end)) as e
   where bytes <= ${PAGE_BYTES_MAX} or e.version = s.version + 1 order by e.version`
 
-/** Returns up to `limit` missing events of one stream that is due for a retry (K2). */
+/** Returns up to `limit` missing events of one stream that is due for a retry (P16). */
 export async function readParkedEvents(
   tx: Transaction,
   id: ProjectionId,

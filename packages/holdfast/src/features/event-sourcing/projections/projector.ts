@@ -186,7 +186,9 @@ export class Projector {
     const { database, world } = this.#serviceContext
     const failure = projectionFailedError(this.projection, rows, cause)
     const limit = this.#limit
-    this.#limit = Math.max(1, Math.floor(Math.min(limit, rows.length) / 2))
+    // A parked stream that fails again must not shrink the batches of the others.
+    if (!isRetry || rows.length > 1)
+      this.#limit = Math.max(1, Math.floor(Math.min(limit, rows.length) / 2))
     if (rows.length > 1 && limit > 1) {
       if (limit === this.projection.batchSize) {
         const message = `retrying with smaller batches: ${failure.detail}`
