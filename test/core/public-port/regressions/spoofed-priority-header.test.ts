@@ -62,7 +62,9 @@ async function observe(
   const { status } = await world.run(running[port]({ path: '/work', headers }))
   assert.equal(status, 200)
   const [context = assert.fail('the handler did not run')] = contexts
-  return { context, forwarded: world.network.sent[0]?.headers }
+  // Each request has its own callback.
+  const { onStaleRead: _, ...values } = context
+  return { context: values, forwarded: world.network.sent[0]?.headers }
 }
 
 test('an internal caller sets the priority, the trace and the baggage', async () => {
