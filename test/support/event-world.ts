@@ -302,12 +302,14 @@ export async function emitSteps(
 /** Empties all tables between tests. */
 export async function clear(database: Database): Promise<void> {
   await database.query(
-    'truncate hf.outbox, hf.cancelable_event, hf.inbox, hf.lease, hf.subscription, seen',
+    'truncate hf.outbox, hf.waiting_event, hf.waiting_event_key_turn, hf.waiting_event_account_turn, hf.cancelable_event, hf.inbox, hf.lease, hf.subscription, seen',
   )
 }
 
-/** Counts the rows in the outbox. */
+/** Counts the undelivered events, in the outbox and on the work queue. */
 export async function outboxSize(database: Database): Promise<number> {
-  const { rows } = await database.query<{ n: number }>('select count(*)::int as n from hf.outbox')
+  const { rows } = await database.query<{ n: number }>(
+    'select ((select count(*) from hf.outbox) + (select count(*) from hf.waiting_event))::int as n',
+  )
   return rows[0]?.n ?? 0
 }

@@ -4,7 +4,7 @@
 import { assert } from '../../packages/holdfast/src/base/errors/index.ts'
 import type {
   BrokerMessage,
-  Queues,
+  PulledQueues,
   ReceivedMessage,
 } from '../../packages/holdfast/src/events/index.ts'
 import type { Partition } from '../../packages/holdfast/src/execution/outbox/index.ts'
@@ -34,7 +34,6 @@ export class MemoryBroker {
   readonly #world: World
   readonly #outcomeOf: (ordinal: number) => MessageOutcome
   readonly #queues = new Map<string, StoredMessage[]>()
-  readonly #listeners = new Map<string, (ticket: string, body: Uint8Array) => void>()
   /** The acknowledged message IDs. As in a real broker, they include those of lost messages. */
   readonly #knownIds = new Set<string>()
   #acknowledged = 0
@@ -47,22 +46,13 @@ export class MemoryBroker {
   }
 
   /** Returns one service's connection to the broker. */
-  queues(): Queues {
+  queues(): PulledQueues {
     return {
       guarantees: GUARANTEES,
       open: async () => {},
       close: async () => {},
       put: async (queue, message) => this.#put(queue, message),
       take: async (queue, waitMs, signal) => this.#take(queue, waitMs, signal),
-      listen: (onReply) => {
-        const address = `process${this.#listeners.size}`
-        this.#listeners.set(address, onReply)
-        return address
-      },
-      reply: (replyTo, body) => {
-        const [address = '', ticket = ''] = replyTo.split('.')
-        this.#listeners.get(address)?.(ticket, body)
-      },
     }
   }
 

@@ -54,7 +54,6 @@ export {
   type World,
 } from './base/world/index.ts'
 export {
-  type Acknowledgement,
   type AnyPrincipal,
   assertKnownOptions,
   backoffMsMax,
@@ -76,7 +75,7 @@ export {
   type Contract,
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
-  DELIVERIES_MAX,
+  RETRY_DEFAULT,
   DELIVERY_MS_MAX,
   describeIssues,
   type Edge,
@@ -209,11 +208,10 @@ export { decodePrincipal, encodePrincipal, readCredential } from './execution/au
 export { CORE_HEARTBEATS, type DueWork } from './execution/background/index.ts'
 export {
   declaredRoutes,
-  delayedEventWork,
+  eventWork,
   type Partition,
   prepareEvent,
   type Route as EventRoute,
-  SELECT_RETRY_TIMES,
   selectUndelivered,
   subtractRoutes,
 } from './execution/outbox/index.ts'

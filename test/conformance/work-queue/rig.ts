@@ -10,8 +10,8 @@ import {
   type Database,
   type Executor,
   openDatabase,
+  RANK_SQL,
 } from '../../../packages/holdfast/src/db/index.ts'
-import { RANK_SQL } from '../../../packages/holdfast/src/execution/work/crashes.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
 import { appendStatement } from '../../../packages/holdfast/src/host/overrides/store.ts'
 import type { OverrideLimits } from '../../../packages/holdfast/src/policy/index.ts'

@@ -13,7 +13,6 @@
  */
 import {
   type ContentMode,
-  DELIVERIES_MAX,
   DELIVERY_MS_MAX,
   isForeign,
   type Operation,
@@ -101,7 +100,6 @@ function buildReceiveOperation(
     'x-holdfast-delivery': 'at least once',
     'x-holdfast-effect': 'once per subscriber, while the inbox row is retained',
     'x-holdfast-deadline': { deliveryMs: DELIVERY_MS_MAX },
-    'x-holdfast-attempts': { max: DELIVERIES_MAX, last: 'dead letter' },
   }
 }
 

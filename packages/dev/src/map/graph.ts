@@ -19,7 +19,6 @@
 import {
   type ForeignService,
   HoldfastError,
-  type Acknowledgement,
   type Contract,
   type Edge,
   type EdgeOperation,
@@ -77,9 +76,7 @@ export interface EventEdge {
    * is `undefined` for an unordered event.
    */
   readonly orderedBy: string | undefined
-  /** Which acknowledgement lets the producer delete the event, when a broker is used. */
-  readonly ack: Acknowledgement
-  /** Set if the target is a foreign service, whose events bypass the message broker. */
+  /** Set if the event bypasses the message broker, because the target is a foreign service or has chosen HTTP. */
   readonly isPushed?: true
   /** The names of the target's sagas that wait for the event. */
   readonly awaitedBy: readonly string[]
@@ -301,8 +298,9 @@ function buildEventEdges(
       target: service.name,
       event: event.name,
       orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
-      ack: isForeign(service) || isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
-      ...(isForeign(service) && { isPushed: true as const }),
+      ...((isForeign(service) || choosesHttp(service, event.contract)) && {
+        isPushed: true as const,
+      }),
       awaitedBy: isForeign(service)
         ? []
         : findWaitingSagas(service, `${event.contract}.${event.name}`),
@@ -322,19 +320,17 @@ function buildPublishedEdges({ name: source, contract }: Service | ForeignServic
       target,
       event: name,
       orderedBy: orderingKey && keyName(orderingKey),
-      ack: 'broker',
       awaitedBy: [],
       topic: { name: topic, isPublished: true },
     })),
   )
 }
 
-/**
- * All events on an edge use end-to-end acknowledgement if any subscription on that edge requires
- * it.
- */
-function isEndToEnd({ subscriptions }: Service, source: string): boolean {
-  return subscriptions.some(({ event, ack }) => event.contract === source && ack === 'end-to-end')
+/** All events on an edge bypass the broker if any of its subscriptions does. */
+function choosesHttp({ subscriptions }: Service, source: string): boolean {
+  return subscriptions.some(
+    ({ event, transport }) => event.contract === source && transport === 'http',
+  )
 }
 
 function assertDeclared(

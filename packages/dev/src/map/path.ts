@@ -10,7 +10,7 @@
  * No response waits for a saga, a schedule or a leader either. An operation that only they call
  * starts its own path, so that thresholds still apply to it.
  */
-import { DELIVERIES_MAX, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
+import { RETRY_DEFAULT, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
 import { findHeaviestPath, type Load, computeLoads } from './analysis/amplification.ts'
 import { at, get } from './lookup.ts'
 import {
@@ -40,7 +40,7 @@ export interface Path {
   readonly waits: Latency & { readonly path: readonly string[] }
   readonly amplification: Omit<Load, 'heaviest'> & {
     readonly path: readonly string[]
-    /** The maximum number of deliveries before an event is dead-lettered. It is 1 for a request. */
+    /** The default number of attempts before an event is dead-lettered. It is 1 for a request. */
     readonly deliveries: number
     /** The most attempts in one call from a saga, a schedule or a leader. It is 1 without one. */
     readonly callerAttempts: number
@@ -152,7 +152,7 @@ function buildPath(context: PathContext, root: number): Path {
     },
     amplification: {
       ...amplificationOf(loads, root, toNames),
-      deliveries: isEvent ? DELIVERIES_MAX : 1,
+      deliveries: isEvent ? RETRY_DEFAULT.maxAttempts : 1,
       callerAttempts: context.backgroundCallees.get(handler.name) ?? 1,
     },
     depth: {

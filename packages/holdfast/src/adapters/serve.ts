@@ -258,6 +258,7 @@ async function loadBroker({
   redisUrl,
   natsServersByService,
   redisUrlsByService,
+  acceptsBrokerDataLoss: acceptDataLoss,
 }: Config): Promise<BrokerFactory | undefined> {
   if (kafkaConfig !== undefined) {
     const { url, urlsByService, replicas } = kafkaConfig
@@ -275,14 +276,16 @@ async function loadBroker({
       '@redis/client',
     )
     return (context) =>
-      redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
+      redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl, acceptDataLoss })(
+        context,
+      )
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
   const { nats } = await importBroker<typeof import('./nats/nats.ts')>('nats', packages)
   return (context) => {
     const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
-    return nats({ ...natsConfig, servers })(context)
+    return nats({ ...natsConfig, servers, acceptDataLoss })(context)
   }
 }
 

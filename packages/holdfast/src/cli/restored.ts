@@ -83,7 +83,7 @@ function parksEvents(system: System, { name }: Service): boolean {
   return (
     broker !== undefined &&
     system.eventEdges.some(
-      ({ source, target, ack }) => target === name && source !== name && ack === 'broker',
+      ({ source, target, isPushed }) => target === name && source !== name && !isPushed,
     )
   )
 }

@@ -69,3 +69,11 @@ export async function queryByIndex<Row>(
   // The caller wrote the statement and specifies its row type.
   return result as Rows<Row>
 }
+
+/** Like `queryByIndex`, for several statements in one round trip. */
+export async function queryAllByIndex(
+  target: Pick<Database, 'queryAll'>,
+  statements: readonly Statement[],
+): Promise<readonly Rows<unknown>[]> {
+  return (await target.queryAll([INDEX_SETTINGS, ...statements])).slice(1)
+}

@@ -2,15 +2,21 @@
  * Event delivery between services.
  *
  * The `relay` reads the outbox and sends each event, in an `envelope`, through a `broker` to the
- * `consumer`. Events that keep failing become `dead-letters`.
+ * `consumer`. `delivery` gives it one attempt in order, and then puts it on the work queue. Events that
+ * keep failing become `dead-letters`.
  */
 export type { Broker, BrokerFactory } from './broker/broker.ts'
 export { httpPush } from './broker/http-push.ts'
 export { createQueuedBroker } from './broker/queued-broker.ts'
-export type { BrokerMessage, Queues, ReceivedMessage } from './broker/queues.ts'
+export type {
+  BrokerMessage,
+  Deliver,
+  PulledQueues,
+  Queues,
+  ReceivedMessage,
+} from './broker/queues.ts'
 export { receive } from './consumer/consumer.ts'
 export {
-  listBlockingEvents,
   listDeadLetterCauses,
   listDecisions,
   type DeadLetter,
@@ -32,7 +38,7 @@ export {
   type OrphanedEvents,
   findOrphanedEvents,
 } from './dead-letters/orphaned.ts'
-export { FailureStreaks, type RelayHealth, type RelayProblem } from './relay/health.ts'
+export { FailureStreaks, type RelayHealth, type RelayProblem } from './delivery/health.ts'
 export { createRelay } from './relay/relay.ts'
 export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
 export { withSendSpans } from './broker/traced-broker.ts'

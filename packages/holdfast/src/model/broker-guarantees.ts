@@ -8,12 +8,6 @@
 import { deepFreeze } from './freeze.ts'
 
 /**
- * The acknowledgement that lets the outbox delete an event: from the `broker` once it has stored
- * the event, or `end-to-end`, from the consumer once it has committed the event's effect.
- */
-export type Acknowledgement = 'broker' | 'end-to-end'
-
-/**
  * How a CloudEvent is encoded in a request: as one JSON value (`structured`), or with its
  * attributes in headers (`binary`).
  *
@@ -25,8 +19,8 @@ export type ContentMode = 'structured' | 'binary'
 export interface BrokerGuarantees {
   /** The display name, such as `HTTP push` or `NATS JetStream R3`. */
   readonly name: string
-  /** The acknowledgement that applies if the subscriber does not choose one. */
-  readonly ack: Acknowledgement
+  /** Who lets the outbox delete an event: the `broker` that has stored it, or the `consumer` that has committed its effect. */
+  readonly ack: 'broker' | 'consumer'
   /** The condition under which an acknowledged message can be lost. */
   readonly durability: string
   /** The order in which the messages of one edge arrive. */
@@ -44,7 +38,7 @@ export interface BrokerGuarantees {
 /** The guarantees without a broker, when the relay posts each message directly to its consumer. */
 export const HTTP_PUSH: BrokerGuarantees = deepFreeze({
   name: 'HTTP push',
-  ack: 'end-to-end',
+  ack: 'consumer',
   durability: "the emitter's database is lost",
   order: 'per key',
   dedupeMs: 0,

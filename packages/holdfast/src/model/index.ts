@@ -43,12 +43,7 @@ export {
   type BatchSubscriptionOptions,
   subscribeBatch,
 } from './batch-subscription.ts'
-export {
-  type Acknowledgement,
-  type BrokerGuarantees,
-  type ContentMode,
-  HTTP_PUSH,
-} from './broker-guarantees.ts'
+export { type BrokerGuarantees, type ContentMode, HTTP_PUSH } from './broker-guarantees.ts'
 export {
   type CallerInput,
   type CallerOutput,
@@ -131,7 +126,6 @@ export {
   BREAKER_WINDOW_MS,
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
-  DELIVERIES_MAX,
   DELIVERY_MS_MAX,
   FIRST_ATTEMPT_RATIO,
   REQUESTS_IN_FLIGHT_MAX,
@@ -428,4 +422,10 @@ export {
 export { hasOnlyTopics, listPublications, listSharedTopics, topic } from './topic.ts'
 export { assertTopicName, type TopicMessage } from './topic-message.ts'
 export { findExposedCommands } from './exposed-commands.ts'
-export { type KeyRate, type QueueLimit, type QueueLimits, resolveKeyRate } from './work-queue.ts'
+export {
+  type KeyRate,
+  type QueueLimit,
+  type QueueLimits,
+  resolveKeyRate,
+  RETRY_DEFAULT,
+} from './work-queue.ts'

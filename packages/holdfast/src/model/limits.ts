@@ -27,12 +27,6 @@ export const BREAKER_WINDOW_MS = 10_000
 export const DELIVERY_MS_MAX = 10_000
 
 /**
- * The number of counted failures after which an event is dead-lettered: about two minutes of
- * retries.
- */
-export const DELIVERIES_MAX = 12
-
-/**
  * The longest delay before a call's first retry, in milliseconds. If 1,000 calls fail at once,
  * about 130 of them retry in the busiest 10 ms. With half this value, about 230 do.
  */

@@ -1,7 +1,7 @@
 /**
  * A subscription declares how a service handles an event that it consumes.
  */
-import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
+import type { ContentMode } from './broker-guarantees.ts'
 import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
 import type { SqlExecutor } from './executor.ts'
 import {
@@ -14,8 +14,10 @@ import {
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
 import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import type { PrincipalContext, PrincipalOf } from './principal.ts'
+import type { RetryPolicy } from './retry-policy.ts'
 import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
+import { type QueueOptions, resolveQueueRetry } from './work-queue.ts'
 
 /** An event as its subscriber receives it. */
 export interface ReceivedEvent<E> {
@@ -45,7 +47,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly event: NamedOperation<Event>
   readonly handler: Handler<never, never, void>
   readonly onDeadLetter: 'block' | 'skip'
-  readonly ack: Acknowledgement
+  readonly retry: RetryPolicy
+  readonly transport: 'broker' | 'http'
   readonly contentMode: ContentMode
   /**
    * The most events that one handler invocation receives. Present only for a batch subscription.
@@ -72,34 +75,30 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
 }
 
 /** The delivery options of a subscription. */
-export interface SubscriptionOptions {
+export interface SubscriptionOptions extends Pick<QueueOptions, 'retry'> {
   /**
    * The most handlers that each instance runs at once, including their prepare phases: an integer
    * from 1 to 1,000. Events with the same ordering key always run one after another. The handlers'
    * transactions can then use up to 95% of the pool.
    *
-   * @defaultValue as many as fit in 60% of the pool
+   * @defaultValue as many as fit in 60% of the pool, and at least 16 with a prepare phase
    */
   readonly concurrency?: number
   /**
    * What happens to later events with the same ordering key when an event is dead-lettered. With
    * `'block'` they wait until an operator redrives or skips the dead letter. With `'skip'` they are
-   * delivered without it.
+   * delivered without it. `'skip'` needs an explicit `retry`, because they wait until that has ended.
    *
    * @defaultValue 'block'
    */
   readonly onDeadLetter?: 'block' | 'skip'
   /**
-   * When the producer's outbox may delete the event. With `'broker'`, it is deleted once the broker
-   * has stored it. With `'end-to-end'`, it is deleted once this service has committed its effect,
-   * so it survives data loss in the broker.
+   * With `'http'`, the events bypass the system's broker. The producer then keeps each one until this
+   * service has committed its effect. If any subscription on an edge has it, all events on that edge do.
    *
-   * If any subscription on an edge uses `'end-to-end'`, all events on that edge do. Without a
-   * broker, acknowledgement is always end-to-end.
-   *
-   * @defaultValue 'broker', or 'end-to-end' if the subscription has `objectives` or `concurrency`
+   * @defaultValue 'broker', which also means HTTP in a system without one
    */
-  readonly ack?: Acknowledgement
+  readonly transport?: 'broker' | 'http'
   /**
    * The CloudEvents content mode for events that are posted to this service. `'structured'` encodes
    * each event as one JSON value, and a request can carry many. `'binary'` sends one request per
@@ -112,8 +111,7 @@ export interface SubscriptionOptions {
    */
   readonly contentMode?: ContentMode
   /**
-   * The service level objective of the subscription (`docs/operate/slos.md`). It requires end-to-end
-   * acknowledgement, because lag is measured in the producer's outbox.
+   * The service level objective of the subscription (`docs/operate/slos.md`).
    *
    * @example
    * subscribe(orders.paid, book, { objectives: { lag: { within: '30s', target: 0.999 } } })
@@ -182,7 +180,8 @@ export function subscribe(
   assertKnownOptions(where, options, [
     'concurrency',
     'onDeadLetter',
-    'ack',
+    'retry',
+    'transport',
     'contentMode',
     'objectives',
     'shardBy',
@@ -207,12 +206,12 @@ export function subscribe(
 export function resolveTopicOptions(
   where: string,
   { topic }: Event,
-  { startFrom, ack, contentMode }: SubscriptionOptions,
+  { startFrom, transport, contentMode }: SubscriptionOptions,
 ): Pick<Subscription, 'startFrom'> {
-  if (topic !== undefined && (ack ?? contentMode) !== undefined)
+  if (topic !== undefined && (transport ?? contentMode) !== undefined)
     throw invalidDeclaration(
       where,
-      'another program writes this topic. Remove `ack` and `contentMode`',
+      'another program writes this topic. Remove `transport` and `contentMode`',
     )
   if (startFrom === undefined) return {}
   if (topic === undefined)
@@ -231,25 +230,33 @@ const CONCURRENCY_MAX = 1_000
 export function resolveDelivery(
   where: string,
   options: SubscriptionOptions,
-): Pick<Subscription, 'onDeadLetter' | 'ack' | 'contentMode' | 'lag' | 'concurrency'> {
-  const { onDeadLetter = 'block', contentMode = 'structured', objectives, concurrency } = options
-  // A broker's queue passes on one message at a time. Events that wait in the outbox instead are
-  // sent together, and can then run in parallel.
-  const { ack = (objectives ?? concurrency) === undefined ? 'broker' : 'end-to-end' } = options
+): Pick<
+  Subscription,
+  'onDeadLetter' | 'retry' | 'transport' | 'contentMode' | 'lag' | 'concurrency'
+> {
+  const {
+    onDeadLetter = 'block',
+    transport = 'broker',
+    contentMode = 'structured',
+    retry,
+    objectives,
+    concurrency,
+  } = options
   assertOneOf(where, 'onDeadLetter', onDeadLetter, ['block', 'skip'])
-  assertOneOf(where, 'ack', ack, ['broker', 'end-to-end'])
+  assertOneOf(where, 'transport', transport, ['broker', 'http'])
   assertOneOf(where, 'contentMode', contentMode, ['structured', 'binary'])
   if (concurrency !== undefined) assertCount(where, 'concurrency', concurrency, CONCURRENCY_MAX)
-  const delivery = {
+  if (onDeadLetter === 'skip' && retry === undefined)
+    throw invalidDeclaration(
+      where,
+      "`onDeadLetter: 'skip'` needs `retry`, such as `retry: { maxAttempts: 5 }`. By default, a failing event holds its key for about a day",
+    )
+  return {
     onDeadLetter,
-    ack,
+    retry: resolveQueueRetry(where, retry),
+    transport,
     contentMode,
     ...(concurrency === undefined ? {} : { concurrency }),
+    ...(objectives === undefined ? {} : { lag: resolveLag(where, objectives) }),
   }
-  if (objectives === undefined) return delivery
-  if (ack === 'end-to-end') return { ...delivery, lag: resolveLag(where, objectives) }
-  throw invalidDeclaration(
-    where,
-    "a lag objective cannot observe events that wait in a broker. Remove `ack: 'broker'`",
-  )
 }

@@ -6,7 +6,7 @@
  * first request.
  */
 import { HoldfastError } from '../base/errors/index.ts'
-import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
+import type { ContentMode } from './broker-guarantees.ts'
 import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
 import { edgeOperations } from './edge.ts'
@@ -63,14 +63,9 @@ export interface EventEdge {
   readonly events: readonly string[]
   /** The events whose dead letters do not block later events with the same ordering key. */
   readonly nonBlockingEvents: readonly string[]
-  /**
-   * `'end-to-end'` if any subscription requests it, because the events of an edge share their
-   * ordering.
-   */
-  readonly ack: Acknowledgement
   /** `'binary'` if any subscription requests it. */
   readonly contentMode: ContentMode
-  /** Set if `target` is a foreign service, whose events bypass the message broker. */
+  /** Set if the events bypass the message broker, because `target` is a foreign service or has chosen HTTP. */
   readonly isPushed?: true
   /** Present if the target is not a service, but this Kafka topic. */
   readonly topic?: string
@@ -154,7 +149,7 @@ export function system(
   })
 }
 
-/** Lists the services that `service` calls, and the foreign ones to which it pushes events. */
+/** Lists the services that `service` calls, and those to which it pushes events past a broker. */
 export function listDirectTargets(
   { eventEdges }: System,
   { name, uses }: Service,
@@ -243,7 +238,6 @@ function buildPushedEdges({ name: target, subscriptions }: ForeignService): Even
     target,
     events: all.map(({ event }) => event.name),
     nonBlockingEvents: [],
-    ack: 'end-to-end',
     contentMode: 'structured',
     isPushed: true,
   }))
@@ -261,7 +255,8 @@ function buildEventEdges(target: Service): EventEdge[] {
       nonBlockingEvents: subscriptions
         .filter((one) => one.onDeadLetter === 'skip')
         .map((one) => one.event.name),
-      ack: subscriptions.some((one) => one.ack === 'end-to-end') ? 'end-to-end' : 'broker',
+      ...(source !== target.name &&
+        subscriptions.some((one) => one.transport === 'http') && { isPushed: true }),
       contentMode: subscriptions.some((one) => one.contentMode === 'binary')
         ? 'binary'
         : 'structured',
@@ -277,7 +272,6 @@ function buildTopicEdges({ name: source, contract }: Service): EventEdge[] {
     topic,
     events: events.map(({ name }) => name),
     nonBlockingEvents: [],
-    ack: 'broker',
     contentMode: 'structured',
   }))
 }

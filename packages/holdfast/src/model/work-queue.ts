@@ -60,14 +60,20 @@ export interface KeyRate {
 
 const LIMIT_MAX = 10_000
 const PER_INSTANCE_MAX = 1_000
-const RETRY_DEFAULT = { maxAttempts: 45, maxDelayMs: 3_600_000, maxDurationMs: 7 * 86_400_000 }
+
+/** The policy without a `retry` option. */
+export const RETRY_DEFAULT: RetryPolicy = {
+  maxAttempts: 45,
+  maxDelayMs: 3_600_000,
+  maxDurationMs: 7 * 86_400_000,
+}
 
 /** Checks the options, and applies the defaults. @throws HF_DECLARATION_INVALID */
 export function resolveQueueOptions(
   where: string,
   options: QueueOptions,
 ): QueueLimits & { readonly retry: RetryPolicy } {
-  const { retry = {}, concurrency = {}, rate, breaker } = options
+  const { retry, concurrency = {}, rate, breaker } = options
   for (const [name, value] of Object.entries({ concurrency, rate, breaker }))
     if (value !== undefined && Object(value) !== value)
       throw invalidDeclaration(where, `${name} must be an object`)
@@ -77,10 +83,8 @@ export function resolveQueueOptions(
     assertKnownOptions(`${where}: breaker`, breaker, ['failures', 'cooldown'])
     assertCount(where, 'breaker.failures', breaker.failures, LIMIT_MAX)
   }
-  if (typeof retry !== 'object' || retry === null)
-    throw invalidDeclaration(where, 'retry must be a list of delays or an object')
   return {
-    retry: 'length' in retry ? fromDelays(where, retry) : resolveRetry(where, RETRY_DEFAULT, retry),
+    retry: resolveQueueRetry(where, retry),
     concurrency: {
       ...checkLimit(`${where}: concurrency`, concurrency, 'perInstance'),
       perInstance,
@@ -94,6 +98,13 @@ export function resolveQueueOptions(
       cooldownMs: optionMs(where, 'breaker.cooldown', breaker.cooldown),
     },
   }
+}
+
+/** Checks a `retry` option, and applies the defaults. @throws HF_DECLARATION_INVALID */
+export function resolveQueueRetry(where: string, retry: QueueOptions['retry'] = {}): RetryPolicy {
+  if (typeof retry !== 'object' || retry === null)
+    throw invalidDeclaration(where, 'retry must be a list of delays or an object')
+  return 'length' in retry ? fromDelays(where, retry) : resolveRetry(where, RETRY_DEFAULT, retry)
 }
 
 /** Checks the rate of one key. @throws HF_DECLARATION_INVALID */

@@ -37,6 +37,7 @@ export {
 } from './protocol/headers.ts'
 export {
   createReply,
+  isOperatorOnly,
   problemReply,
   readProblem,
   REFUSED_STATUS,

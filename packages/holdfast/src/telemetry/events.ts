@@ -143,10 +143,7 @@ export type TelemetryEvent =
       readonly traceId: string
     }
   | {
-      /**
-       * An event was acknowledged and removed from the outbox. The edge's `ack` setting determines
-       * whether the consumer or the broker acknowledges it.
-       */
+      /** The consumer, or the topic of other programs, has acknowledged an event. Behind a broker, the consumer reports this. */
       readonly type: 'event.delivered'
       readonly service: string
       readonly edge: string

@@ -112,26 +112,22 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
  * broker.
  */
 function describeBroker(
-  { ack, isPushed }: Pick<EventEdge, 'ack' | 'isPushed'>,
-  { name, ack: brokerAck, durability }: BrokerGuarantees,
+  { isPushed }: Pick<EventEdge, 'isPushed'>,
+  { name, ack, durability }: BrokerGuarantees,
 ): string | undefined {
   if (isPushed) return 'over HTTP'
-  if (brokerAck === 'end-to-end') return undefined
-  if (ack === 'end-to-end') return `via ${name}, acknowledged by the consumer`
+  if (ack === 'consumer') return undefined
   return `acknowledged by ${name}; LOST if ${durability}`
 }
 
-/**
- * Returns a short form of the broker's guarantee for diagrams: `NATS JetStream R3 · end-to-end
- * ack`.
- */
+/** Returns a short form of the broker's guarantee for diagrams: `NATS JetStream R3 · broker ack`. */
 export function formatBrokerLabel(
-  { ack, topic }: Pick<EventEdge, 'ack' | 'topic'>,
-  { name, ack: brokerAck }: BrokerGuarantees,
+  { isPushed, topic }: Pick<EventEdge, 'isPushed' | 'topic'>,
+  { name, ack }: BrokerGuarantees,
 ): string | undefined {
   if (topic !== undefined) return 'Kafka topic'
-  if (brokerAck === 'end-to-end') return undefined
-  return ack === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
+  if (ack === 'consumer') return undefined
+  return isPushed ? 'HTTP' : `${name} · broker ack`
 }
 
 /** Describes what an external client can rely on at an entry point. */

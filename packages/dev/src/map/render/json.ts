@@ -38,13 +38,13 @@ export function toJson(map: SystemMap): Json {
     calls: calls.map((each) => callJson(each, observation)),
     broker: { ...broker },
     events: graph.events.map(
-      ({ name, source, target, event, orderedBy, ack, awaitedBy, topic }) => ({
+      ({ name, source, target, event, orderedBy, isPushed, awaitedBy, topic }) => ({
         name,
         source,
         target,
         event,
         orderedBy: orderedBy ?? null,
-        ack: broker.ack === 'end-to-end' ? 'end-to-end' : ack,
+        ack: isPushed ? 'consumer' : topic ? 'broker' : broker.ack,
         ...(topic && { topic: topic.name }),
         awaitedBy,
         observed: observedEventJson(name, observation),

@@ -2,8 +2,8 @@
  * A simulated message broker, which can be configured to lose, duplicate and reorder messages.
  *
  * Real brokers occasionally lose acknowledged messages, for example when a follower is promoted or
- * a disk fails. An edge that trusts the broker's acknowledgment then loses events. An edge that
- * waits for the consumer's acknowledgment does not.
+ * a disk fails. An edge that trusts the broker's acknowledgment then loses events. An edge with
+ * `transport: 'http'` does not.
  *
  * Invariants:
  *   B1. A reliable broker stores each acknowledged message until a consumer completes it, and
@@ -84,7 +84,6 @@ export class SimulatedBroker {
   readonly #monitor: Monitor
   readonly #mode: BrokerMode
   readonly #stores = new Map<string, PartitionQueue>()
-  readonly #responseListeners = new Map<string, (correlationId: string, body: Uint8Array) => void>()
   readonly #ordinals = new Map<string, number>()
 
   constructor(options: {
@@ -126,9 +125,8 @@ export class SimulatedBroker {
     return count === 0 ? [] : [`the broker still holds ${count} messages`]
   }
 
-  /** Redelivers the messages that a crashed process held, and stops sending it responses. */
+  /** Redelivers the messages that a crashed process held. */
   onCrash(incarnation: Incarnation): void {
-    this.#responseListeners.delete(incarnation.name)
     for (const store of this.#stores.values()) {
       for (const waiter of store.waiters)
         if (waiter.incarnation === incarnation) store.waiters.delete(waiter)
@@ -144,22 +142,9 @@ export class SimulatedBroker {
     return {
       guarantees: GUARANTEES,
       open: async () => {},
-      close: async () => {
-        this.#responseListeners.delete(incarnation.name)
-      },
+      close: async () => {},
       put: async (queue, message) => this.#put(incarnation, queue, message),
       take: async (queue, waitMs, signal) => this.#take(incarnation, queue, { waitMs, signal }),
-      listen: (listener) => {
-        this.#responseListeners.set(incarnation.name, listener)
-        return incarnation.name
-      },
-      reply: (replyTo, body) => {
-        const at = replyTo.lastIndexOf('.')
-        const [address, correlationId] = [replyTo.slice(0, at), replyTo.slice(at + 1)]
-        this.#afterLatency('response', () =>
-          this.#responseListeners.get(address)?.(correlationId, body),
-        )
-      },
     }
   }
 
@@ -326,11 +311,9 @@ export class SimulatedBroker {
 
 /** Returns the same broker with `wrap` applied to the handler that receives its deliveries. */
 function withInbox(broker: Broker, wrap: (inbox: WireHandler) => WireHandler): Broker {
-  const { guarantees, receiver } = broker
+  const { receiver } = broker
   return {
-    guarantees,
-    deliver: async (...args) => broker.deliver(...args),
-    deliverAll: async (...args) => broker.deliverAll?.(...args),
+    ...broker,
     ...(receiver && {
       receiver: { ...receiver, start: async (inbox) => receiver.start(wrap(inbox)) },
     }),

@@ -25,7 +25,7 @@ export function kafkaGuarantees(replicas: number): BrokerGuarantees {
     notGuaranteed: [
       'An acknowledged message is on all in-sync replicas, but may not be on their disks yet.',
       'The broker does not deduplicate messages. The inbox does.',
-      'An event that the broker loses is not sent again unless its edge uses end-to-end acknowledgement.',
+      'An event that the broker loses is not sent again.',
     ],
   }
 }

@@ -9,7 +9,6 @@ import {
   type Message,
   writeTopicEnvelope,
 } from '../../events/index.ts'
-import { partitionOf } from '../../execution/outbox/index.ts'
 import type { Position } from '../../features/kafka/index.ts'
 import type { TopicMessage } from '../../model/index.ts'
 import type { Topic } from './topics.ts'
@@ -31,24 +30,9 @@ export interface IncomingRecord extends TopicMessage {
   readonly problem?: string
 }
 
-/** A record as the consumer loop receives it. */
-export interface QueuedRecord extends Omit<BrokerMessage, 'id'> {
-  /** The queue within the edge. */
-  readonly partition: number
-}
-
-const REPLY_TO = 'holdfast-reply-to'
-
 /** Encodes a message of an edge's topic, in structured or batch mode. */
-export function toEdgeRecord(
-  partition: number,
-  { type, body, replyTo }: BrokerMessage,
-): OutgoingRecord {
-  return {
-    partition,
-    value: body,
-    headers: { 'content-type': type, ...(replyTo === undefined ? {} : { [REPLY_TO]: replyTo }) },
-  }
+export function toEdgeRecord(partition: number, { type, body }: BrokerMessage): OutgoingRecord {
+  return { partition, value: body, headers: { 'content-type': type } }
 }
 
 /** Encodes an event for other programs, in binary mode. It omits the principal, which is private to the system. */
@@ -73,32 +57,27 @@ export function toPublishedRecord(source: string, message: Message): OutgoingRec
   }
 }
 
-/** Prepares a record for the consumer loop of `target`. `time` is the current time in ISO 8601. */
-export function toQueuedRecord(
+/** Converts a record to a message for `target`. `time` is the current time in ISO 8601. */
+export function toMessage(
   topic: Topic,
   record: IncomingRecord,
   target: string,
   time: string,
-): QueuedRecord {
+): Omit<BrokerMessage, 'id'> {
   const { topicId, partition, offset, epoch } = record.next
   if (topic.kind === 'external') {
     // A topic that is truncated or created again reuses its offsets for other messages.
     const position = `partition ${partition}, offset ${offset - 1n}, epoch ${epoch}, topic ${topicId}`
-    const envelope = writeTopicEnvelope(topic.subscription.event, record, {
+    const { body } = writeTopicEnvelope(topic.subscription.event, record, {
       target,
       position,
       time,
       problem: record.problem,
     })
-    // The queue depends only on the key, so a parked message blocks its key in every partition.
-    return { partition: partitionOf(envelope), type: EVENT_MEDIA_TYPE, body: envelope.body }
+    return { type: EVENT_MEDIA_TYPE, body }
   }
-  const correlationId = record.headers.get(REPLY_TO)?.toString().split('.').at(-1)
   return {
-    partition,
     type: record.headers.get('content-type')?.toString() ?? EVENT_MEDIA_TYPE,
     body: record.value ?? new Uint8Array(),
-    // The edge determines the reply topic, so a producer cannot make its consumer write elsewhere.
-    ...(correlationId === undefined ? {} : { replyTo: `${topic.edge}.${correlationId}` }),
   }
 }

@@ -62,7 +62,7 @@ export async function ensureTopic(
     })
   }
   try {
-    await admin.createTopics({ topics: [topic.name], ...initialSettings(topic, replicas) })
+    await admin.createTopics({ topics: [topic.name], ...initialSettings(replicas) })
   } catch (error) {
     if (!isKafkaError(error, 'TOPIC_ALREADY_EXISTS')) throw error
   }

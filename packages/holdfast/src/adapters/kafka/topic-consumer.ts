@@ -7,8 +7,8 @@
  */
 import { type Admin, type BaseOptions, Consumer } from '@platformatic/kafka'
 import { Wakeup } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { RelayProblem } from '../../events/index.ts'
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import type { Deliver, RelayProblem } from '../../events/index.ts'
 import { PARTITIONS } from '../../execution/outbox/index.ts'
 import { type StoredPosition, TopicPositions } from '../../features/kafka/index.ts'
 import { isKafkaError, KafkaClient } from './client.ts'
@@ -37,6 +37,8 @@ export class TopicConsumer {
   readonly #readers = new Map<number, PartitionReader>()
   /** The end offsets that were recorded, by partition. */
   readonly #ends = new Map<number, bigint>()
+  #deliver: Deliver = async () => assert(false, 'only a started consumer has readers')
+  #closing: Promise<void> | undefined
   #endsExpireMs = 0
   /** The number of partitions that have a position. */
   #partitions = 0
@@ -74,7 +76,8 @@ export class TopicConsumer {
     this.#partitions = offsets.length
   }
 
-  start(): void {
+  start(deliver: Deliver): void {
+    this.#deliver = deliver
     this.#loop.start(async () => {
       await this.prepare()
       await this.#assign(await this.#member.run(async (member) => this.#join(member), JOIN_MS_MAX))
@@ -88,7 +91,11 @@ export class TopicConsumer {
     return [this.#loop, ...this.#readers.values()].flatMap((each) => each.problems())
   }
 
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
     this.#wakeup.signal()
     await Promise.all([
       this.#loop.stop(),
@@ -142,7 +149,9 @@ export class TopicConsumer {
     for (const partition of partitions.filter((each) => !this.#readers.has(each)))
       this.#readers.set(
         partition,
-        new PartitionReader(this.#options, async () => this.#readPosition(partition)),
+        new PartitionReader(this.#options, this.#deliver, async () =>
+          this.#readPosition(partition),
+        ),
       )
     const revoked = [...this.#readers].filter(([partition]) => !partitions.includes(partition))
     for (const [partition] of revoked) this.#readers.delete(partition)

@@ -2,13 +2,7 @@
  * Lists the topics that a service uses, and judges their settings. It does not need the Kafka client.
  */
 import { PARTITIONS } from '../../execution/outbox/index.ts'
-import {
-  type EventEdge,
-  isForeign,
-  type Service,
-  type Subscription,
-  type System,
-} from '../../model/index.ts'
+import { isForeign, type Service, type Subscription, type System } from '../../model/index.ts'
 import { inSyncReplicasMin } from './guarantees.ts'
 
 /** A topic as one service uses it. */
@@ -17,10 +11,7 @@ export type Topic = {
   readonly edge: string
   readonly access: 'read' | 'write'
 } & (
-  | { readonly kind: 'events'; readonly ack: EventEdge['ack'] }
-  /** The consumer's responses on an edge with end-to-end acknowledgments. */
-  | { readonly kind: 'replies' }
-  | { readonly kind: 'published' }
+  | { readonly kind: 'events' | 'published' }
   | { readonly kind: 'external'; readonly subscription: Subscription }
 )
 
@@ -43,11 +34,6 @@ export function edgeTopicName(prefix: string, edge: string): string {
   return `${prefix}.${edge.replace('>', '.')}`
 }
 
-/** Returns the topic that carries an edge's replies. */
-export function replyTopic(prefix: string, edge: string, access: Topic['access']): Topic {
-  return { kind: 'replies', name: `${edgeTopicName(prefix, edge)}.replies`, edge, access }
-}
-
 /** Lists the topics that a service reads or writes. */
 export function listTopics(
   { eventEdges, external: others }: System,
@@ -55,9 +41,8 @@ export function listTopics(
   prefix: string,
 ): readonly Topic[] {
   return eventEdges
-    .filter(({ isPushed }) => !isPushed)
     .filter(({ source, target }) => source !== target && [source, target].includes(service.name))
-    .flatMap(({ name: edge, source, events, ack, topic }): Topic[] => {
+    .flatMap(({ name: edge, source, events, isPushed, topic }): Topic[] => {
       if (topic !== undefined) return [{ kind: 'published', name: topic, edge, access: 'write' }]
       const external = service.subscriptions.flatMap((subscription): Topic[] => {
         const { contract, topic: read } = subscription.event
@@ -65,36 +50,28 @@ export function listTopics(
           ? [{ kind: 'external', name: read.name, edge, access: 'read', subscription }]
           : []
       })
-      const sendsOverHttp = others.some((each) => each.name === source && isForeign(each))
+      const sendsOverHttp =
+        isPushed || others.some((each) => each.name === source && isForeign(each))
       if (sendsOverHttp || external.length === events.length) return external
-      const isProducer = source === service.name
-      return [
-        ...external,
-        {
-          kind: 'events',
-          name: edgeTopicName(prefix, edge),
-          edge,
-          ack,
-          access: isProducer ? 'write' : 'read',
-        },
-        ...(ack === 'end-to-end' ? [replyTopic(prefix, edge, isProducer ? 'read' : 'write')] : []),
-      ]
+      const access = source === service.name ? 'write' : 'read'
+      return [...external, { kind: 'events', name: edgeTopicName(prefix, edge), edge, access }]
     })
 }
 
 /** Returns the settings with which Holdfast creates a topic. */
-export function initialSettings(
-  { kind }: Topic,
-  replicas: number,
-): { partitions: number; replicas: number; configs: { name: string; value: string }[] } {
+export function initialSettings(replicas: number): {
+  partitions: number
+  replicas: number
+  configs: { name: string; value: string }[]
+} {
   const configs = Object.entries({
     'min.insync.replicas': inSyncReplicasMin(replicas),
     'unclean.leader.election.enable': false,
     'cleanup.policy': 'delete',
-    'retention.ms': kind === 'replies' ? DAY_MS : 2 * RETENTION_MS_MIN,
+    'retention.ms': 2 * RETENTION_MS_MIN,
     'retention.bytes': -1,
   }).map(([name, value]) => ({ name, value: String(value) }))
-  return { partitions: kind === 'replies' ? 1 : PARTITIONS, replicas, configs }
+  return { partitions: PARTITIONS, replicas, configs }
 }
 
 /** Describes the settings with which an acknowledgment would promise less than the map says. */
@@ -103,8 +80,6 @@ export function findUnsafeSettings(
   { partitions, configs }: TopicState,
   replicas: number,
 ): readonly string[] {
-  // A lost reply only causes a retry.
-  if (kind === 'replies') return []
   const actual = Math.min(...partitions.map((each) => each.replicas.length))
   const [inSync, inSyncMin] = [
     Number(configs.get('min.insync.replicas')),

@@ -26,7 +26,7 @@ export function natsGuarantees(replicas: number): BrokerGuarantees {
     notGuaranteed: [
       'An acknowledged message may not be on disk yet. A server syncs every two minutes unless `sync_interval: always` is set.',
       'The broker does not deduplicate messages. The inbox does.',
-      'An event that the broker loses is not sent again unless its edge uses end-to-end acknowledgement.',
+      'An event that the broker loses is not sent again.',
     ],
   }
 }

@@ -11,6 +11,3 @@ export function streamName(prefix: string, edge: string): string {
 export function inboxPrefix(prefix: string, service: string): string {
   return `_INBOX.${prefix}.${service}`
 }
-
-/** The token below the inbox prefix under which a producer receives replies from consumers. */
-export const REPLIES_TOKEN = 'replies'

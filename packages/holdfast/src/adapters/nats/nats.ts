@@ -38,6 +38,8 @@ export interface NatsOptions {
   readonly bytesMax?: number
   /** The prefix of stream names. @defaultValue `holdfast-` followed by the system name */
   readonly prefix?: string
+  /** Allows replicated streams on a server before 2.10.26, which can lose acknowledged events. @defaultValue false */
+  readonly acceptDataLoss?: boolean
   /** Additional options for the NATS client, such as credentials and TLS. */
   readonly connection?: NodeConnectionOptions
 }
@@ -64,6 +66,7 @@ export function nats(options: NatsOptions): BrokerFactory {
     const settings = {
       prefix: options.prefix ?? defaultBrokerPrefix(context.system),
       replicas,
+      acceptDataLoss: options.acceptDataLoss,
       messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
       bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
     }

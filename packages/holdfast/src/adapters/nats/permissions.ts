@@ -7,7 +7,7 @@
 import { toEnvName } from '../../host/index.ts'
 import { defaultBrokerPrefix, listBrokerUsers, type BrokerUser } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
-import { inboxPrefix, REPLIES_TOKEN, streamName } from './names.ts'
+import { inboxPrefix, streamName } from './names.ts'
 
 /**
  * Returns the `authorization` block of a NATS server configuration, with one user per service. The
@@ -51,6 +51,5 @@ function listPublishSubjects(prefix: string, { produces, consumes }: BrokerUser)
       // Newer servers can put a domain and an account hash before the stream name.
       `$JS.ACK.*.*.${stream}.>`,
     ]),
-    ...consumes.map(({ source }) => `${inboxPrefix(prefix, source)}.${REPLIES_TOKEN}.>`),
   ]
 }

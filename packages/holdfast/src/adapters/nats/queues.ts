@@ -26,9 +26,9 @@ import {
   jetstreamManager,
   type JsMsg,
 } from '@nats-io/jetstream'
-import { createInbox, headers, type NatsConnection } from '@nats-io/transport-node'
+import { headers, type NatsConnection } from '@nats-io/transport-node'
 import { Deadline } from '../../base/time/index.ts'
-import type { BrokerMessage, Queues, ReceivedMessage } from '../../events/index.ts'
+import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../../events/index.ts'
 import type { Partition } from '../../execution/outbox/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
@@ -51,7 +51,6 @@ import {
   type StreamSettings,
   partitionNames,
 } from './stream-config.ts'
-import { REPLIES_TOKEN } from './names.ts'
 import { natsGuarantees } from './guarantees.ts'
 import { StreamCapacity } from './stream-capacity.ts'
 import { REDELIVERY_DELAY_MS_MAX } from './stall-detector.ts'
@@ -65,8 +64,6 @@ const OPEN_MS_MAX = 30_000
 const UNVERIFIED_REDELIVERY_MS = 500
 
 const CONTENT_TYPE_HEADER = 'Content-Type'
-const REPLY_TO_HEADER = 'Holdfast-Reply-To'
-const REPLY_ADDRESS = new RegExp(String.raw`^[^\s$]+\.${REPLIES_TOKEN}\.\w+\.[\w-]+$`)
 
 /** The clients that are available once the connection is open. */
 interface NatsClients {
@@ -75,7 +72,7 @@ interface NatsClients {
 }
 
 /** The JetStream queues for the event edges of one service. */
-export class NatsQueues implements Queues {
+export class NatsQueues implements PulledQueues {
   readonly guarantees: BrokerGuarantees
   readonly #world: World
   readonly #settings: StreamSettings
@@ -96,20 +93,25 @@ export class NatsQueues implements Queues {
     this.guarantees = natsGuarantees(settings.replicas)
   }
 
-  /**
-   * False for replicated streams on old server versions, which can lose acknowledged messages when
-   * a server is killed.
-   */
-  get isTrusted(): boolean {
-    const version = this.#clients?.connection.info?.version ?? ''
-    return this.#settings.replicas === 1 || !hasUnsafeReplication(version)
-  }
-
   async open(edges: readonly EventEdge[]): Promise<void> {
     const connection = await connectNats(this.#address)
     this.#clients = { connection, jetStream: jetstream(connection, { timeout: REQUEST_MS_MAX }) }
     this.#isConnected = true
     void this.#watchStatus(connection)
+    const version = connection.info?.version ?? ''
+    const { replicas, acceptDataLoss } = this.#settings
+    if (
+      edges.length > 0 &&
+      replicas > 1 &&
+      hasUnsafeReplication(version) &&
+      acceptDataLoss !== true
+    ) {
+      await this.close()
+      throw new HoldfastError('HF_BROKER_MISCONFIGURED', {
+        detail: `the replicas of NATS ${version} can lose acknowledged messages when a server is killed`,
+        fix: "Upgrade to 2.10.26 or later, or give the subscriptions `transport: 'http'`. To accept the risk, set HOLDFAST_BROKER_ACCEPT_DATA_LOSS=true.",
+      })
+    }
     for (const edge of edges) {
       this.#edges.set(edge.name, edge)
       await this.#ensureStreamWithRetry(edge)
@@ -122,7 +124,6 @@ export class NatsQueues implements Queues {
     const { subject } = partitionNames(this.#settings, queue)
     const messageHeaders = headers()
     messageHeaders.set(CONTENT_TYPE_HEADER, message.type)
-    if (message.replyTo !== undefined) messageHeaders.set(REPLY_TO_HEADER, message.replyTo)
     const timeout = Math.min(timeoutMs, REQUEST_MS_MAX)
     const bytes = message.body.length + HEADER_BYTES
     const capacity = await this.#reserveCapacity(queue, bytes)
@@ -159,23 +160,6 @@ export class NatsQueues implements Queues {
       message?.nak(UNVERIFIED_REDELIVERY_MS)
       throw isHoldfastError(error) ? error : this.#handleError(queue, error, waitMs)
     }
-  }
-
-  listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
-    assert(this.#clients !== undefined, 'open() must be called before the queues are used')
-    const { inboxPrefix = '_INBOX' } = this.#address.connection
-    const address = createInbox(`${inboxPrefix}.${REPLIES_TOKEN}`)
-    this.#clients.connection.subscribe(`${address}.*`, {
-      callback: (error, { subject, data }) => {
-        if (error === null) onReply(subject.slice(address.length + 1), data)
-      },
-    })
-    return address
-  }
-
-  reply(replyTo: string, body: Uint8Array): void {
-    // The sender chooses the address, and must not be able to use this service's permissions.
-    if (REPLY_ADDRESS.test(replyTo)) this.#clients?.connection.publish(replyTo, body)
   }
 
   async close(): Promise<void> {
@@ -384,11 +368,9 @@ export class NatsQueues implements Queues {
 const HEADER_BYTES = 1_024
 
 function toReceivedMessage(message: JsMsg, partition: PartitionState): ReceivedMessage {
-  const replyTo = message.headers?.get(REPLY_TO_HEADER) ?? ''
   return {
     type: message.headers?.get(CONTENT_TYPE_HEADER) ?? '',
     body: message.data,
-    ...(replyTo === '' ? {} : { replyTo }),
     redeliveries: message.info.deliveryCount - 1,
     keepAlive: () => message.working(),
     ack: async () => {

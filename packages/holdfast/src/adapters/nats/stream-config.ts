@@ -36,6 +36,7 @@ const ACK_WAIT_MS = 15_000
 
 /** The settings shared by all streams of a system. */
 export interface StreamSettings {
+  readonly acceptDataLoss?: boolean | undefined
   /** The prefix of every stream name. */
   readonly prefix: string
   readonly replicas: number

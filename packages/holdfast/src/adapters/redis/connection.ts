@@ -57,12 +57,8 @@ export class RedisConnection {
   }
 
   /** Subscribes to a channel. */
-  async subscribe(
-    channel: string,
-    onMessage: (channel: string, body: Uint8Array) => void,
-  ): Promise<void> {
-    const listener = (body: Buffer, from: Buffer): void => onMessage(String(from), body)
-    await this.#execute(() => this.#client.subscribe(channel, listener, true))
+  async subscribe(channel: string, onMessage: () => void): Promise<void> {
+    await this.#execute(() => this.#client.subscribe(channel, onMessage))
   }
 
   /** Closes the connection permanently and rejects all pending commands. */

@@ -29,6 +29,6 @@ export const REDIS_STREAMS: BrokerGuarantees = {
     'An acknowledged message may not be on disk yet. The append-only file is flushed once per second unless `appendfsync always` is set.',
     'An acknowledged message may not be on a replica yet, because replication is asynchronous.',
     `The broker does not detect duplicates after ${DEDUPE_MS / 1_000} s. The inbox does.`,
-    'An event that the broker loses is not sent again unless its edge uses end-to-end acknowledgement.',
+    'An event that the broker loses is not sent again.',
   ],
 }

@@ -6,8 +6,3 @@
 export function edgePrefix(prefix: string, edge: string): string {
   return `${prefix}:${edge}:`
 }
-
-/** Returns the start of the channels on which a producer's instances receive replies. */
-export function replyPrefix(prefix: string, service: string): string {
-  return `${prefix}:replies:${service}:`
-}

@@ -7,7 +7,7 @@
  */
 import { defaultBrokerPrefix, listBrokerUsers } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
-import { edgePrefix, replyPrefix } from './names.ts'
+import { edgePrefix } from './names.ts'
 
 /** Removes the user's earlier permissions, but not its passwords. */
 const BASE_RULES = 'clearselectors resetkeys resetchannels -@all +ping +info +select'
@@ -24,10 +24,8 @@ export function generateRedisPermissions(
     `(~${edgePrefix(prefix, edge)}* &${edgePrefix(prefix, edge)}* ${commands})`
   const commands = listBrokerUsers(system).map(({ name, produces, consumes }) => [
     `ACL SETUSER ${name} ${BASE_RULES}`,
-    `(&${replyPrefix(prefix, name)}* +subscribe)`,
     ...produces.map((edge) => selector(edge.name, PRODUCER_COMMANDS)),
     ...consumes.map((edge) => selector(edge.name, CONSUMER_COMMANDS)),
-    ...consumes.map(({ source }) => `(&${replyPrefix(prefix, source)}* +publish)`),
   ])
   return commands.map((parts) => parts.join(' ')).join('\n')
 }

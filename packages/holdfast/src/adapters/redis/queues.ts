@@ -8,23 +8,23 @@
  *   S1. At most one message of a queue is claimed at a time, by one consumer. The claim expires
  *       after CLAIM_TIMEOUT_MS without a heartbeat.
  *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
- *       restart while an edge relies on broker acknowledgement.
+ *       restart and `acceptDataLoss` is not set.
  */
 import { Deadline } from '../../base/time/index.ts'
-import type { BrokerMessage, Queues, ReceivedMessage } from '../../events/index.ts'
+import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../../events/index.ts'
 import { type Partition, PARTITIONS } from '../../execution/outbox/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { sleep, uuid, type World } from '../../base/world/index.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
-import { edgePrefix, replyPrefix } from './names.ts'
+import { edgePrefix } from './names.ts'
 import { ACK_SCRIPT, SET_IDLE_SCRIPT, PUBLISH_SCRIPT, CLAIM_SCRIPT } from './scripts.ts'
 
-/** The key prefix, the service that connects, and the storage limits per edge. */
+/** The key prefix and the storage limits per edge. */
 export interface RedisQueueSettings {
   readonly prefix: string
-  readonly service: string
+  readonly acceptDataLoss?: boolean | undefined
   readonly messagesMax: number
   readonly bytesMax: number
 }
@@ -39,7 +39,7 @@ const POLL_INTERVAL_MS = 500
 const SUBSCRIBE_RETRY_MS = 2_000
 
 /** The Redis queues for the event edges of one service. */
-export class RedisQueues implements Queues {
+export class RedisQueues implements PulledQueues {
   readonly guarantees: BrokerGuarantees = REDIS_STREAMS
   readonly #world: World
   readonly #settings: RedisQueueSettings
@@ -63,7 +63,7 @@ export class RedisQueues implements Queues {
 
   async open(edges: readonly EventEdge[]): Promise<void> {
     const info = await this.#fetchInfo()
-    const needsPersistence = edges.some(({ ack }) => ack === 'broker')
+    const needsPersistence = edges.length > 0 && this.#settings.acceptDataLoss !== true
     const problem = findConfigProblem(info, needsPersistence)
     if (problem !== undefined) {
       await this.close()
@@ -100,13 +100,12 @@ export class RedisQueues implements Queues {
       this.#streamKey({ edge, partition }),
     )
     const keys = [name, `${name}:id:${message.id}`, this.#byteCountKey(queue), ...partitionKeys]
-    const { type, replyTo = '', body } = message
+    const { type, body } = message
     const stored = await this.#runScript(PUBLISH_SCRIPT, keys, [
       DEDUPE_MS,
       messagesMax,
       bytesMax,
       type,
-      replyTo,
       body,
     ])
     if (stored === 1) return
@@ -150,24 +149,6 @@ export class RedisQueues implements Queues {
     return undefined
   }
 
-  listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
-    const address = `${replyPrefix(this.#settings.prefix, this.#settings.service)}${this.#consumerId}`
-    // An ACL allows a pattern subscription only if it lists that exact pattern. Each process
-    // therefore has one channel, and the first line of a reply is its correlation ID.
-    void this.#subscribe(address, (_channel, reply) => {
-      const end = reply.indexOf(NEWLINE)
-      if (end >= 0) onReply(Buffer.from(reply.subarray(0, end)).toString(), reply.subarray(end + 1))
-    })
-    return address
-  }
-
-  reply(replyTo: string, body: Uint8Array): void {
-    const end = replyTo.lastIndexOf('.')
-    const reply = Buffer.concat([Buffer.from(`${replyTo.slice(end + 1)}\n`), body])
-    // If the response is lost, the sender delivers the message again.
-    this.#commands.command('PUBLISH', replyTo.slice(0, end), reply).catch(() => undefined)
-  }
-
   async close(): Promise<void> {
     this.#closed.abort()
     this.#commands.close()
@@ -181,7 +162,7 @@ export class RedisQueues implements Queues {
     redeliveries: number,
   ): ReceivedMessage {
     const name = this.#streamKey(queue)
-    const [, type, , replyTo, , body] = fields
+    const [, type, , body] = fields
     const bytes = body instanceof Uint8Array ? body : EMPTY
     const setIdleTime = (idleMs: number): void => {
       // A lost heartbeat can only cause a duplicate, which the inbox discards.
@@ -192,7 +173,6 @@ export class RedisQueues implements Queues {
     return {
       type: replyToString(type),
       body: bytes,
-      ...(replyToString(replyTo) === '' ? {} : { replyTo: replyToString(replyTo) }),
       redeliveries,
       keepAlive: () => setIdleTime(0),
       ack: async () => {
@@ -232,10 +212,7 @@ export class RedisQueues implements Queues {
    * Subscribes, and retries until it succeeds. Polling and redelivery make up for anything missed
    * in the meantime.
    */
-  async #subscribe(
-    channel: string,
-    onMessage: (channel: string, body: Uint8Array) => void,
-  ): Promise<void> {
+  async #subscribe(channel: string, onMessage: () => void): Promise<void> {
     const { signal } = this.#closed
     while (!signal.aborted) {
       try {
@@ -269,7 +246,6 @@ export class RedisQueues implements Queues {
 }
 
 const EMPTY = new Uint8Array()
-const NEWLINE = 0x0a
 
 function replyToArray(reply: RedisReply | undefined): readonly RedisReply[] {
   return Array.isArray(reply) ? reply : []
@@ -290,6 +266,6 @@ export function findConfigProblem(info: string, needsPersistence: boolean): stri
   if (valueOf('maxmemory') !== '0' && valueOf('maxmemory_policy') !== 'noeviction')
     return `evicts data when it is full (maxmemory-policy ${valueOf('maxmemory_policy')}). Set maxmemory-policy to noeviction.`
   if (needsPersistence && valueOf('aof_enabled') !== '1')
-    return 'loses acknowledged messages on restart. Set `appendonly yes`, or use end-to-end acknowledgement on the edges.'
+    return 'loses acknowledged messages on restart. Set `appendonly yes`, or accept that with HOLDFAST_BROKER_ACCEPT_DATA_LOSS=true.'
   return undefined
 }

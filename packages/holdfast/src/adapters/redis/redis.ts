@@ -18,6 +18,8 @@ export interface RedisOptions {
   readonly messagesMax?: number
   /** The maximum number of bytes that Redis stores in memory per edge. @defaultValue 64 MiB */
   readonly bytesMax?: number
+  /** Allows a server without an append-only file, which loses acknowledged events when it restarts. @defaultValue false */
+  readonly acceptDataLoss?: boolean
   /** The prefix of Redis keys. @defaultValue `holdfast-` followed by the system name */
   readonly prefix?: string
 }
@@ -45,7 +47,7 @@ export function redis(options: RedisOptions): BrokerFactory {
       context,
       new RedisQueues(context.world, url, {
         prefix: options.prefix ?? defaultBrokerPrefix(context.system),
-        service: context.service.name,
+        acceptDataLoss: options.acceptDataLoss,
         messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
         bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
       }),

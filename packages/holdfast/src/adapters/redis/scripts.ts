@@ -11,17 +11,16 @@
  *
  * Keys: the stream, the message's deduplication key, the edge's byte counter, and all streams of
  * the edge.
- * Arguments: the deduplication window, the message limit, the byte limit, the media type, the reply
- * address and the body.
+ * Arguments: the deduplication window, the message limit, the byte limit, the media type and the body.
  */
 export const PUBLISH_SCRIPT = `
   if redis.call('EXISTS', KEYS[2]) == 1 then return 1 end
   local messages = 0
   for at = 4, #KEYS do messages = messages + redis.call('XLEN', KEYS[at]) end
   local bytes = messages == 0 and 0 or tonumber(redis.call('GET', KEYS[3]) or 0)
-  if messages >= tonumber(ARGV[2]) or bytes + #ARGV[6] > tonumber(ARGV[3]) then return 0 end
-  redis.call('XADD', KEYS[1], '*', 'type', ARGV[4], 'to', ARGV[5], 'body', ARGV[6])
-  redis.call('SET', KEYS[3], bytes + #ARGV[6])
+  if messages >= tonumber(ARGV[2]) or bytes + #ARGV[5] > tonumber(ARGV[3]) then return 0 end
+  redis.call('XADD', KEYS[1], '*', 'type', ARGV[4], 'body', ARGV[5])
+  redis.call('SET', KEYS[3], bytes + #ARGV[5])
   redis.call('SET', KEYS[2], 1, 'PX', ARGV[1])
   redis.call('PUBLISH', KEYS[1], '')
   return 1`

@@ -36,12 +36,14 @@ export function addDeadLetterCommands(parent: Command): void {
     .action(async (id, folder, options) => (await deadLetters()).runShow(id, folder, options))
   parent
     .command('redrive')
-    .description('deliver dead letters again, in order; without --yes, only list them')
+    .description(
+      'retry dead letters and failing events now, in order; without --yes, only list them',
+    )
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
     .option(...TENANT_OPTION)
-    .option('--id <id>', 'only the dead letter with this ID')
+    .option('--id <id>', 'only the event with this ID')
     .option('--reason <text>', 'why delivery can succeed now; recorded in the history')
     .option(...BY_OPTION)
     .option(
@@ -53,12 +55,17 @@ export function addDeadLetterCommands(parent: Command): void {
     .action(async (folder, options) => (await deadLetters()).runRedrive(folder, options))
   parent
     .command('skip')
-    .description('permanently discard dead letters; without --yes, change nothing')
+    .description(
+      'permanently discard a dead letter or failing event; without --yes, change nothing',
+    )
     .argument('[id]')
     .argument(...FOLDER_ARGUMENT)
     .requiredOption('--reason <text>', 'why the event is not needed; recorded in the history')
     .option(...BY_OPTION)
-    .option('--all', 'the oldest 1,000 of each database that match; needs --edge, and no ID')
+    .option(
+      '--all',
+      'the oldest 1,000 dead letters of each database that match; needs --edge, and no ID',
+    )
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
     .option(...TENANT_OPTION)

@@ -90,13 +90,13 @@ export async function runRedrive(folder: string, options: RedriveOptions): Promi
     result.map((redriven) => ({ service: service.name, redriven })),
   )
   if (options.json) return printJson({ dryRun: !isConfirmed, causes, services: counts })
-  if (!isConfirmed) for (const each of causes) printDead(each)
+  if (!isConfirmed) for (const each of causes) printSummary(each, 'undelivered')
   const redriven = counts.reduce((sum, each) => sum + each.redriven, 0)
   if (isConfirmed) print(`${redriven} redriven`)
   else if (causes.length === 0) print('no dead letters')
   else
     print(
-      `Nothing was changed. Pass --yes to redrive ${plural(countLetters(causes), 'dead letter')} in order.`,
+      `Nothing was changed. Pass --yes to redrive ${plural(countLetters(causes), 'event')} in order.`,
     )
 }
 
@@ -106,7 +106,7 @@ export async function runShow(id: string, folder: string, options: OutputOptions
   const letters = flatten(await runOnEachService(system, 'deadLetters.show', { id }))
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dead: letters[0] ?? null, letters })
-  if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
+  if (letters.length === 0) return print(`no dead letter or failing event has the ID ${id}`)
   for (const { payload, ...rest } of letters) {
     for (const [name, value] of Object.entries(rest))
       print(`${paint('dim', name.padEnd(12))} ${escapeText(String(value))}`)
@@ -121,19 +121,18 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
   if (id === undefined) return skipAll(system, options)
   const isConfirmed = options.yes === true
   const filter = { ...createFilter(system, options), id }
-  const found = flatten(await runOnEachService(system, 'deadLetters.show', filter))
-  const letters = found.filter(({ isDead }) => isDead)
+  const letters = flatten(await runOnEachService(system, 'deadLetters.show', filter))
   const counts = isConfirmed
     ? flatten(
         await runOnEachService(system, 'deadLetters.skip', { ...filter, ...authorOf(options) }),
       )
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
-  if (letters.length === 0) process.exitCode = 1
+  if (letters.length === 0 || (isConfirmed && skipped < letters.length)) process.exitCode = 1
   if (options.json) return printJson({ dryRun: !isConfirmed, letters, skipped })
-  if (letters.length === 0 && found.length > 0)
-    return print(`${id} is still being retried. It can be skipped once it is a dead letter.`)
-  if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
+  if (isConfirmed && skipped < letters.length)
+    print(`${id} is being delivered right now. Try again in a few seconds.`)
+  if (letters.length === 0) return print(`no dead letter or failing event has the ID ${id}`)
   for (const letter of letters) {
     const summary = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
     print(`${summary}  blocks ${plural(letter.blockedCount, 'later event')}`)
@@ -157,7 +156,7 @@ async function skipAll(system: System, options: SkipOptions): Promise<void> {
         const counts = await run('deadLetters.skip', { id, edge, ...authorOf(options) })
         skipped += counts.reduce((sum, each) => sum + each, 0)
       }
-      remaining += (await run('deadLetters.preview', filter)).count
+      remaining += countLetters((await run('deadLetters.list', filter)).causes)
     })
   }
   if (options.json) return printJson({ dryRun: !yes, skipped, remaining })
@@ -245,7 +244,7 @@ function printFailing(cause: FailureCause): void {
   print(
     paint(
       'dim',
-      '    They are being retried, and can become dead letters. Events of the last minute are not counted.',
+      '    They are being retried. `redrive` retries them now, and `skip` discards one.',
     ),
   )
   print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
@@ -265,7 +264,10 @@ function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
   print(paint('dim', `    holdfast dead-letters purge '${edge}' --reason '…'`))
 }
 
-function printSummary(cause: FailureCause, state: 'dead' | 'failing' | 'held'): void {
+function printSummary(
+  cause: FailureCause,
+  state: 'dead' | 'failing' | 'held' | 'undelivered',
+): void {
   const { edge, event, count: letters, keys, accounts, account, oldestMs } = cause
   const keySummary = keys === 0 ? 'without a key' : `with ${plural(keys, 'key')}`
   const count = `${letters} ${state} ${keySummary}, oldest ${formatDuration(oldestMs)}`

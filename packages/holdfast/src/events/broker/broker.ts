@@ -6,17 +6,17 @@
  * acknowledge them immediately and deliver them later.
  *
  * Invariants of every implementation (test/conformance):
- *   R1. A delivery resolves only after the consumer has committed every effect, now or earlier. On
- *       an edge with `ack: 'broker'`, a queued broker resolves once it has stored the messages.
+ *   R1. A delivery resolves only after the consumer has committed every effect, now or earlier. A
+ *       queued broker resolves once it has stored the messages.
  *   R2. A failed delivery rejects within `timeoutMs`, and its effects may or may not have been
- *       committed.
+ *       committed. A `PartialDeliveryError` has the consumer's answer for each event.
  *   R3. Messages with the same key that are delivered together take effect in order.
  */
 import type { BrokerGuarantees } from '../../model/index.ts'
 import type { WireHandler } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Message } from '../envelope/message.ts'
-import type { RelayProblem } from '../relay/health.ts'
+import type { RelayProblem } from '../delivery/health.ts'
 
 /** Delivers messages to the service named `target`. */
 export interface Broker {
@@ -29,11 +29,12 @@ export interface Broker {
    */
   deliver(target: string, message: Message, timeoutMs: number): Promise<void>
   /**
-   * Delivers several messages of one edge together. If the broker lacks this method, the relay
-   * sends messages one at a time. It also does that after a batch fails, to find the message that
-   * caused the failure.
+   * Delivers messages of one edge together, and asks the consumer to answer within a second. If the
+   * broker lacks this method, messages are sent one at a time.
    */
   deliverAll?(target: string, messages: readonly Message[], timeoutMs: number): Promise<void>
+  /** Resolves to true if `target` and its database work. It never rejects. @defaultValue they do */
+  probe?(target: string): Promise<boolean>
   /** Returns how many instances of `target` can each receive a delivery. @defaultValue 1 */
   countInstances?(target: string): number
   /** Receives messages from the broker. It is absent if producers call the service directly. */
@@ -55,8 +56,6 @@ export interface BrokerReceiver {
   stop(): Promise<void>
   /** Lists what keeps the service from receiving, for its health endpoint. */
   problems?(): readonly RelayProblem[]
-  /** Reports each event that takes effect without being parked. The relay does not see those. */
-  onDelivered?(listener: (delivered: Pick<Message, 'edge' | 'event'>) => void): void
   /** Disconnects from the broker. */
   close(): Promise<void>
 }

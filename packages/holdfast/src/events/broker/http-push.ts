@@ -10,11 +10,7 @@
  *   H1. Only a 2xx response is an acknowledgment.
  *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
  *       consumer, knows that nothing was sent.
- *   H3. A possible outage never dead-letters an event. Once an event has failed many times, a lost
- *       connection or a timeout counts against it only if the consumer and its database passed a
- *       health probe just before.
  */
-import { Deadline } from '../../base/time/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { HTTP_PUSH } from '../../model/index.ts'
 import { type OutgoingRequest, type WireResponse, withDeadline } from '../../base/world/index.ts'
@@ -28,18 +24,17 @@ import {
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Broker } from './broker.ts'
 import { Instances } from './instances.ts'
-import {
-  EVENT_MEDIA_TYPE,
-  BATCH_MEDIA_TYPE,
-  writeBinary,
-  writeEnvelope,
-  writeEnvelopes,
-} from '../envelope/envelope.ts'
+import { encodeMessages, writeBinary } from '../envelope/envelope.ts'
 import type { Message } from '../envelope/message.ts'
-import { OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
+import {
+  BATCH_WAIT,
+  INSTANCE_HEADER,
+  PartialDeliveryError,
+  readResults,
+} from '../envelope/results.ts'
 
-/** An acknowledgment is empty and a problem details document is short. */
-const RESPONSE_BYTES_MAX = 65_536
+/** An acknowledgment is empty, and a problem document has at most 100 results. */
+const RESPONSE_BYTES_MAX = 524_288
 
 /** The timeout of a health probe. The probe needs no concurrency slot and writes only one row. */
 const PROBE_TIMEOUT_MS = 1_000
@@ -67,64 +62,44 @@ export function httpPush(serviceContext: ServiceContext): Broker {
       .filter(({ contentMode }) => contentMode === 'binary')
       .map(({ name }) => name),
   )
-  const encode = (message: Message): EncodedBody =>
-    binaryEdges.has(message.edge)
-      ? writeBinary(message, caller)
-      : withContentType(EVENT_MEDIA_TYPE, writeEnvelope(message, caller))
+  const encode = (messages: readonly Message[]): Pick<PushRequest, 'headers' | 'body'> => {
+    const { type, body } = encodeMessages(messages, caller)
+    return { headers: { [header.contentType]: type }, body }
+  }
   const instances = new Instances(serviceContext)
   return {
     guarantees: HTTP_PUSH,
     countInstances: (target) => instances.count(target),
+    probe: (target) => probeHealth(serviceContext, instances, target),
     async deliver(target, message, timeoutMs) {
-      const push = { target, message, description: message.event, ...encode(message), timeoutMs }
-      await (message.attempt > OUTAGE_ATTEMPTS_MAX
-        ? probeAndPost(serviceContext, instances, push)
-        : post(serviceContext, instances, push))
+      const encoded = binaryEdges.has(message.edge)
+        ? writeBinary(message, caller)
+        : encode([message])
+      await post(serviceContext, instances, {
+        target,
+        message,
+        description: message.event,
+        ...encoded,
+        timeoutMs,
+      })
     },
     async deliverAll(target, messages, timeoutMs) {
       const [message] = messages
       if (message === undefined) return
-      const description = `${messages.length} events`
-      const batch = withContentType(BATCH_MEDIA_TYPE, writeEnvelopes(messages, caller))
-      await post(serviceContext, instances, { target, message, description, ...batch, timeoutMs })
+      const description = messages.length === 1 ? message.event : `${messages.length} events`
+      const encoded = encode(messages)
+      const headers = { ...encoded.headers, [BATCH_WAIT.header]: BATCH_WAIT.value }
+      await post(serviceContext, instances, {
+        target,
+        message,
+        description,
+        ...encoded,
+        headers,
+        timeoutMs,
+      })
     },
   }
 }
-
-type EncodedBody = Pick<PushRequest, 'headers' | 'body'>
-
-function withContentType(type: string, body: Uint8Array): EncodedBody {
-  return { headers: { [header.contentType]: type }, body }
-}
-
-/**
- * Probes the consumer and then posts an event that is close to being dead-lettered. To the relay, a
- * consumer that is down looks like one that this event crashes, and a hung database looks like a
- * slow handler. The probe tells them apart.
- */
-async function probeAndPost(
-  serviceContext: ServiceContext,
-  instances: Instances,
-  push: PushRequest,
-): Promise<void> {
-  const deadline = Deadline.in(serviceContext.world.clock, push.timeoutMs)
-  const wasHealthy = await probeHealth(serviceContext, instances, push)
-  try {
-    await post(serviceContext, instances, { ...push, timeoutMs: Math.ceil(deadline.remainingMs()) })
-  } catch (error) {
-    if (wasHealthy || !isHoldfastError(error) || !OUTAGE_CODES.has(error.code)) throw error
-    const { edge } = push.message
-    throw new HoldfastError('HF_EVENT_UNACKNOWLEDGED', { edge, detail: error.detail, cause: error })
-  }
-}
-
-/** The errors that an outage of the consumer or its database can cause. */
-const OUTAGE_CODES: ReadonlySet<Code> = new Set([
-  'HF_CONNECTION_LOST',
-  'HF_CALL_TIMEOUT',
-  'HF_DB_TIMEOUT',
-  'HF_DEADLINE_EXPIRED',
-])
 
 /**
  * Returns true if the consumer itself responds and is healthy. A host responds to this request as
@@ -133,7 +108,7 @@ const OUTAGE_CODES: ReadonlySet<Code> = new Set([
 async function probeHealth(
   serviceContext: ServiceContext,
   instances: Instances,
-  { target }: PushRequest,
+  target: string,
 ): Promise<boolean> {
   const { network, timers } = serviceContext.world
   const timed = withDeadline(
@@ -179,8 +154,9 @@ async function post(
   try {
     const request = buildRequest(serviceContext.service.name, push, timed.signal)
     const response = await serviceContext.world.network.send(origin, request)
-    if (response.status < 200 || response.status > 299)
-      throw responseToError(message, target, response)
+    const instance = response.headers[INSTANCE_HEADER]
+    if (instance !== undefined) instances.recordResponse(target, instance)
+    assertAcknowledged(message, target, response)
   } catch (error) {
     if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) {
       instances.markUnreachable(origin)
@@ -215,23 +191,27 @@ function buildRequest(
   }
 }
 
-/** Converts a response from `target` that is not an acknowledgment into an error. */
-export function responseToError(
-  message: Pick<Message, 'edge'>,
+/** @throws HoldfastError if the response from `target` is not an acknowledgment (H1). */
+export function assertAcknowledged(
+  { edge }: Pick<Message, 'edge'>,
   target: string,
   response: WireResponse,
-): HoldfastError {
+): void {
+  const { status, headers } = response
+  if (status >= 200 && status <= 299) return
   const problem = readProblem(response)
-  const { kind, retryAfterMs } = classifyResponse(response.status, response.headers)
-  return new HoldfastError(problem?.code ?? fallbackErrorCode(response.status, kind), {
-    edge: message.edge,
-    detail:
-      problem?.detail ??
-      `${target} responded with status ${response.status} and no problem details`,
+  const results = problem && readResults(edge, response)
+  const { kind, retryAfterMs } = classifyResponse(status, headers)
+  const code = problem?.code ?? fallbackErrorCode(status, kind)
+  const options = {
+    edge,
+    detail: problem?.detail ?? `${target} responded with status ${status} and no problem details`,
     effect: problem?.effect ?? 'unknown',
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-  })
+  }
+  if (results === undefined) throw new HoldfastError(code, options)
+  throw Object.assign(new PartialDeliveryError(code, options), { results })
 }
 
 /** A status of 502 or above may come from a gateway that received no response from the consumer. */
@@ -246,5 +226,6 @@ function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
   if (status === 403) return 'HF_CALLER_DENIED'
   if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable')
     return 'HF_CALL_REJECTED'
-  return status >= GATEWAY_STATUS_MIN ? 'HF_CONNECTION_LOST' : 'HF_EVENT_UNDELIVERED'
+  // That is no proof of a crash, because the consumer may pass on the status of its own dependency.
+  return status >= GATEWAY_STATUS_MIN ? 'HF_CALL_TIMEOUT' : 'HF_EVENT_UNDELIVERED'
 }

@@ -8,24 +8,40 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 /** An instance that is down has nothing in flight, and would otherwise attract every delivery. */
 const AVOID_MS = 5_000
 
+/** An instance that has not responded for this long no longer counts. */
+const SEEN_MS = 10_000
+const SEEN_MAX = 1_000
+
 /** The instances of a producer's consumers, and the requests that it has in flight to each. */
 export class Instances {
   readonly #serviceContext: ServiceContext
   readonly #inFlight = new Map<string, number>()
   readonly #avoidedUntilMs = new Map<string, number>()
+  /** For each consumer, when each of its instances last responded. */
+  readonly #seenMs = new Map<string, Map<string, number>>()
 
   constructor(serviceContext: ServiceContext) {
     this.#serviceContext = serviceContext
   }
 
-  /** Returns the number of known instances. It is 1 if there is none, and the delivery then fails. */
+  /** Returns the number of instances that are discovered, or that have responded behind one address. It is at least 1. */
   count(target: string): number {
+    const seen = this.#seenMs.get(target) ?? new Map<string, number>()
+    const fromMs = this.#serviceContext.world.clock.monotonicMs() - SEEN_MS
+    for (const [id, seenMs] of seen) if (seenMs < fromMs) seen.delete(id)
     try {
       const origins = this.#serviceContext.resolve(target)
-      return typeof origins === 'string' ? 1 : Math.max(1, origins.length)
+      return Math.max(1, seen.size, typeof origins === 'string' ? 1 : origins.length)
     } catch {
       return 1
     }
+  }
+
+  /** Records the ID with which an instance has responded. */
+  recordResponse(target: string, id: string): void {
+    const seen = this.#seenMs.get(target) ?? new Map<string, number>()
+    if (seen.size < SEEN_MAX || seen.has(id))
+      this.#seenMs.set(target, seen.set(id, this.#serviceContext.world.clock.monotonicMs()))
   }
 
   /**

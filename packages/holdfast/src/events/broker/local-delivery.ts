@@ -2,61 +2,51 @@
  * Delivers events to the service's own inbox in process. Messages from a broker, and events that a
  * service sends to itself, go through the same handler as HTTP deliveries.
  */
-import { assert } from '../../base/errors/index.ts'
-import type { WireHandler, WireResponse } from '../../base/world/index.ts'
-import { header, EVENTS_PATH } from '../../rpc/index.ts'
-import { HOLDS_QUEUE_HEADER } from '../envelope/envelope.ts'
+import type { WireHandler } from '../../base/world/index.ts'
+import type { BrokerGuarantees } from '../../model/index.ts'
+import { EVENTS_PATH, header } from '../../rpc/index.ts'
+import { encodeMessages } from '../envelope/envelope.ts'
+import type { Message } from '../envelope/message.ts'
+import { BATCH_WAIT } from '../envelope/results.ts'
+import type { Broker } from './broker.ts'
+import { assertAcknowledged } from './http-push.ts'
 
-/** One or more encoded CloudEvents and their media type. */
-export interface EncodedEvents {
-  readonly type: string
-  readonly body: Uint8Array
-  /** The name of the producing service. */
-  readonly source: string
-  readonly timeoutMs: number
-  readonly traceparent?: string | undefined
-  /** True if other messages wait in a broker's queue until this delivery has ended. */
-  readonly holdsQueue?: boolean
-}
-
-/** Calls the service's inbox handler, which becomes available when its server starts. */
-export class LocalDelivery {
-  #handle: WireHandler | undefined
-
-  /** Sets the inbox handler. */
-  open(handle: WireHandler): void {
-    this.#handle = handle
-  }
-
-  /** Delivers the events and returns the response that an HTTP delivery would have received. */
-  async deliver({
-    type,
-    body,
-    source,
-    timeoutMs,
-    traceparent,
-    holdsQueue = false,
-  }: EncodedEvents): Promise<WireResponse> {
-    assert(this.#handle !== undefined, 'the inbox must be opened before events are delivered')
-    return this.#handle({
+/** Returns a broker that calls `inbox`. */
+export function deliverLocally(
+  guarantees: BrokerGuarantees,
+  inbox: WireHandler,
+): Broker & Required<Pick<Broker, 'deliverAll'>> {
+  const send = async (
+    target: string,
+    messages: readonly Message[],
+    timeoutMs: number,
+    headers: Readonly<Record<string, string>>,
+  ): Promise<void> => {
+    const [first] = messages
+    if (first === undefined) return
+    // The source is this service, or the only service that the broker lets write to the queue.
+    const source = first.edge.slice(0, first.edge.indexOf('>'))
+    const { type, body } = encodeMessages(messages, source)
+    const response = await inbox({
       method: 'POST',
       path: EVENTS_PATH,
-      // The source is this service, or the only service that the broker lets write to the queue.
       caller: source,
       headers: {
+        ...headers,
         [header.contentType]: type,
         [header.deadline]: String(timeoutMs),
         [header.caller]: source,
-        ...(traceparent === undefined ? {} : { [header.traceparent]: traceparent }),
-        ...(holdsQueue ? { [HOLDS_QUEUE_HEADER]: 'true' } : {}),
+        [header.traceparent]: first.traceparent,
       },
       readBody: () => body,
       signal: new AbortController().signal,
     })
+    assertAcknowledged(first, target, response)
   }
-}
-
-/** Returns true if the response confirms that the effect is committed. */
-export function isAcknowledged({ status }: WireResponse): boolean {
-  return status >= 200 && status <= 299
+  return {
+    guarantees,
+    deliver: (target, message, ms) => send(target, [message], ms, {}),
+    deliverAll: (target, all, ms) =>
+      send(target, all, ms, { [BATCH_WAIT.header]: BATCH_WAIT.value }),
+  }
 }

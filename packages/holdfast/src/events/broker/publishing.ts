@@ -37,6 +37,7 @@ export function withPublishing(
       deliverAll: (target, all, ms) => tryPublish(target, all, ms) ?? deliverAll(target, all, ms),
     }),
     countInstances: (target) => (topics.has(target) ? 1 : (broker.countInstances?.(target) ?? 1)),
+    ...(broker.probe && { probe: broker.probe.bind(broker) }),
     ...(broker.receiver && { receiver: broker.receiver }),
   }
 }

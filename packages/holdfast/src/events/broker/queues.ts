@@ -1,8 +1,8 @@
 /**
  * The minimal interface that an adapter for a message broker implements.
  *
- * Each queue holds one partition of one edge. Ordering, poison messages and consumer
- * acknowledgments are handled above this interface, in the same way for all brokers, which keeps
+ * Each queue holds one partition of one edge. Ordering and failures
+ * are handled above this interface, in the same way for all brokers, which keeps
  * adapters small.
  *
  * Invariants of every adapter (test/conformance):
@@ -13,7 +13,7 @@
  */
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import type { Partition } from '../../execution/outbox/index.ts'
-import type { RelayProblem } from '../relay/health.ts'
+import type { RelayProblem } from '../delivery/health.ts'
 
 /** One entry in a queue, containing a single event or a batch of events. */
 export interface BrokerMessage {
@@ -25,14 +25,10 @@ export interface BrokerMessage {
   /** The media type of `body`. */
   readonly type: string
   readonly body: Uint8Array
-  /** The address for the consumer's response. It is absent if the sender does not wait for one. */
-  readonly replyTo?: string
 }
 
 /** A broker message that a consumer has taken from its queue. */
 export interface ReceivedMessage extends Omit<BrokerMessage, 'id'> {
-  /** The next messages of the queue, which are handled and acknowledged with this one. Not allowed with `replyTo`. */
-  readonly following?: readonly Pick<BrokerMessage, 'type' | 'body'>[]
   /** The number of times that the message was taken before. */
   readonly redeliveries: number
   /**
@@ -46,16 +42,35 @@ export interface ReceivedMessage extends Omit<BrokerMessage, 'id'> {
   nack(delayMs: number): void
 }
 
+/** Consecutive messages of one queue. */
+export interface Arrival {
+  readonly messages: readonly Omit<BrokerMessage, 'id'>[]
+  /** True if they may have been in flight when a process crashed. */
+  readonly mayHaveCrashed: boolean
+  /** True if the broker passes on one message at a time, however many it has. */
+  readonly isOneAtATime: boolean
+}
+
+/** Resolves when the messages may be acknowledged. @throws HF_DB_*, HF_OUTBOX_FULL */
+export type Deliver = (edge: string, arrival: Arrival) => Promise<void>
+
+/** Queues from which Holdfast takes each message. */
+export interface PulledQueues extends QueuesBase {
+  /** Returns the next message, or `undefined` if none arrives within `waitMs` or the signal aborts. */
+  take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined>
+}
+
+/** Queues whose adapter has its own readers. */
+interface ReadQueues extends QueuesBase {
+  /** Reads until the signal aborts, and resolves when the deliveries in progress have ended. */
+  consume(deliver: Deliver, signal: AbortSignal): Promise<void>
+}
+
 /** The queues of one message broker. */
-export interface Queues {
+export type Queues = PulledQueues | ReadQueues
+
+interface QueuesBase {
   readonly guarantees: BrokerGuarantees
-  /**
-   * False once the servers are known to lose acknowledged messages. Every edge is then acknowledged
-   * end to end, regardless of its `ack` option.
-   *
-   * @defaultValue true
-   */
-  readonly isTrusted?: boolean
   /**
    * Connects, and creates or verifies the queues of these edges.
    *
@@ -68,16 +83,6 @@ export interface Queues {
    * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE
    */
   put(queue: Partition, message: BrokerMessage, timeoutMs: number): Promise<void>
-  /**
-   * Returns the next message, or `undefined` if none arrives within `waitMs` or the signal aborts.
-   */
-  take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined>
-  /**
-   * Returns this process's reply address, and calls `onReply` for each reply that arrives there.
-   */
-  listen(onReply: (correlationId: string, body: Uint8Array) => void): string
-  /** Sends a reply to `<address>.<correlationId>`. The reply may be lost. */
-  reply(replyTo: string, body: Uint8Array): void
   /** Lists what keeps the service from receiving, for its health endpoint. */
   problems?(): readonly RelayProblem[]
   close(): Promise<void>

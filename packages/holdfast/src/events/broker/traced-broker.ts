@@ -37,6 +37,7 @@ export function withSendSpans(broker: Broker, tracer: Tracer | undefined): Broke
       deliverAll: (target, messages, ms) => trace(messages, deliverAll(target, messages, ms)),
     }),
     countInstances: (target) => broker.countInstances?.(target) ?? 1,
+    ...(broker.probe && { probe: broker.probe.bind(broker) }),
     ...(broker.receiver && { receiver: broker.receiver }),
   }
 }

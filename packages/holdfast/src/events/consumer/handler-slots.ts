@@ -4,7 +4,7 @@
  * Invariants:
  *   L1. At most `concurrency` handlers of the subscription run at a time.
  *   L2. A free slot goes to the account that holds the fewest, and then to the longest waiter.
- *   L3. A wait that is too long fails with status 503, which never makes an event a dead letter.
+ *   L3. A wait that is too long fails with status 503, which uses no attempt.
  *   L4. One account cannot take the last quarter of the slots, unless there is only one.
  */
 import { HoldfastError } from '../../base/errors/index.ts'

@@ -3,12 +3,10 @@
  * different keys run in parallel.
  *
  * Invariants:
- *   K1. An event starts only after every earlier event with its key has committed, unless both are
+ *   K1. An event starts only after every earlier event with its key has ended, unless both are
  *       in one batch, where they keep their order.
  *   K2. At most `concurrency` handlers of one delivery run at a time.
- *   K3. After a failure no further handler starts. The failure is thrown when the running handlers
- *       have ended.
- *   K4. In a sharded service, the events of a batch belong to one bucket.
+ *   K3. In a sharded service, the events of a batch belong to one bucket.
  */
 import type { Subscription } from '../../model/index.ts'
 
@@ -30,23 +28,18 @@ interface Invocation<E> {
   waitsFor: number
 }
 
-/** Calls `invoke` once per handler invocation, with one event or with one batch. */
+/** Calls `invoke` once per handler invocation, with one event or with one batch. `invoke` must not reject. */
 export async function runInKeyOrder<E extends Schedulable>(
   events: readonly E[],
   concurrency: number,
   invoke: (events: readonly E[]) => Promise<void>,
 ): Promise<void> {
   const ready = planInvocations(events).filter(({ waitsFor }) => waitsFor === 0)
-  const errors: unknown[] = []
   const done = Promise.withResolvers<void>()
   let running = 0
   const run = async (invocation: Invocation<E>): Promise<void> => {
     running += 1
-    try {
-      await invoke(invocation.events)
-    } catch (error) {
-      errors.push(error)
-    }
+    await invoke(invocation.events)
     running -= 1
     for (const successor of invocation.successors) {
       successor.waitsFor -= 1
@@ -56,13 +49,11 @@ export async function runInKeyOrder<E extends Schedulable>(
     startReady()
   }
   const startReady = (): void => {
-    if (errors.length === 0)
-      for (const each of ready.splice(0, concurrency - running)) void run(each)
+    for (const each of ready.splice(0, concurrency - running)) void run(each)
     if (running === 0) done.resolve()
   }
   startReady()
   await done.promise
-  if (errors.length > 0) throw errors[0]
 }
 
 /**

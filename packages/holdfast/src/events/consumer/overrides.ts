@@ -1,6 +1,6 @@
 /**
  * Enforces operator overrides on subscriptions. An event that may not run yet is rejected, so that
- * it waits in an outbox like any other, in order, and does not hold up other subscriptions or tenants.
+ * it waits on the work queue like any other, in order, and does not hold up other subscriptions or tenants.
  */
 import type { Deadline } from '../../base/time/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
@@ -18,7 +18,8 @@ const QUEUE_WAIT_MS = 25
 interface Delivery {
   readonly serviceContext: ServiceContext
   readonly deadline: Deadline
-  readonly holdsQueue: boolean
+  /** True if the sender has other events that wait for the response. */
+  readonly isInBatch: boolean
 }
 
 /**
@@ -27,7 +28,7 @@ interface Delivery {
  * @throws HF_OVERRIDE_ACTIVE, HF_OVERLOADED (effect none)
  */
 export function runWithinOverrides<T>(
-  { serviceContext, deadline, holdsQueue }: Delivery,
+  { serviceContext, deadline, isInBatch }: Delivery,
   events: readonly { readonly context: OperationContext; readonly subscription: Subscription }[],
   work: () => Promise<T>,
 ): Promise<T> {
@@ -58,8 +59,7 @@ export function runWithinOverrides<T>(
     return () => {
       const waitMs = deadline.remainingMs() * waitRatio
       if (override.stored.tenant === '') return slots.run(undefined, waitMs, next)
-      // HF_OVERLOADED would slow the retries of all tenants.
-      return slots.run(undefined, holdsQueue ? QUEUE_WAIT_MS : waitMs, next, () =>
+      return slots.run(undefined, isInBatch ? QUEUE_WAIT_MS : waitMs, next, () =>
         override.toError(),
       )
     }

@@ -3,16 +3,13 @@
  */
 import { withTimeout } from '../../base/async/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { Deadline } from '../../base/time/index.ts'
+import type { Deadline } from '../../base/time/index.ts'
 import { encodePrincipal, receivePrincipal } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { copyForAttempt, openExecutor } from '../../execution/index.ts'
 import type { Principal, RowMode, Subscription } from '../../model/index.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
-
-/** Parking delays its queue, so it does not wait long for a principal. */
-const PARKING_WAIT_MS = 1_000
 
 /** @throws HF_HANDLER_FAILED (effect none) if the result is invalid, or the error of the subscription's function. */
 export async function deriveTopicPrincipal(
@@ -60,14 +57,16 @@ export async function deriveTopicPrincipal(
   throw invalid(`is invalid: ${parsed.problem}`)
 }
 
-/** Returns the principal under which a topic's message is parked, if one can be derived. It never rejects. */
+/** Returns the principal under which a topic's message waits, if one can be derived in time. It never rejects. */
 export async function findTopicPrincipal(
-  serviceContext: ServiceContext,
-  subscription: Subscription,
+  { serviceContext, deadline }: Parameters<typeof deriveTopicPrincipal>[0],
   envelope: Envelope,
 ): Promise<Principal | undefined> {
+  const subscription = serviceContext.service.subscriptions.find(
+    ({ event }) => `${event.contract}.${event.name}` === envelope.event,
+  )
+  if (subscription?.principal === undefined || deadline.hasPassed()) return undefined
   if (!isTopicEnvelope(envelope, subscription.event)) return undefined
-  const deadline = Deadline.in(serviceContext.world.clock, PARKING_WAIT_MS)
   try {
     const { event } = await within(
       serviceContext,

@@ -1,14 +1,15 @@
 /**
- * Lists, redrives and skips dead letters, which are messages that the relay has stopped retrying.
+ * Lists, redrives and skips dead letters, which are waiting events whose retries have ended. A failing event can be redriven
+ * or skipped before that.
  *
- * A dead letter keeps its position in the outbox and blocks later messages with the same key,
+ * A dead letter keeps its position and blocks later messages with the same key,
  * because those could otherwise act on a state that never existed. If skipping is safe, the
  * subscriber can declare `onDeadLetter: 'skip'`, or an operator can skip the message and give a
  * reason.
  *
  * Invariants:
- *   K1. A redrive does not change `seq`, so a redriven message is delivered before later messages
- *       with its key.
+ *   K1. A redriven event is delivered before the later ones with its key. One that had given up its
+ *       place goes behind those that are waiting.
  *   K2. A message that has outlived the consumer's inbox retention can still be delivered if it is
  *       known to have had no effect. Either its last error proves that, or the operator confirms it
  *       (`RenewalOptions`).
@@ -22,10 +23,17 @@ import {
   auditStatement,
   type Database,
   isOwnedSql,
+  queryAllByIndex,
   type Statement,
 } from '../../db/index.ts'
-import type { System } from '../../model/index.ts'
-import { keyNotIn } from '../../execution/outbox/index.ts'
+import {
+  hasKeySql,
+  lockEdgesSql,
+  readyFirstEvents,
+  skipIdSql,
+  withLockedRows,
+} from '../../execution/outbox/index.ts'
+import { RETRY_SQL } from '../../execution/work/index.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
 export interface DeadLetterFilter {
@@ -43,7 +51,7 @@ export interface DeadLetterFilter {
   readonly account?: string | undefined
 }
 
-/** A message that the relay has stopped retrying. */
+/** An event whose retries have ended. */
 export interface DeadLetter {
   readonly edge: string
   /** The event type, such as `orders.placed`. */
@@ -66,24 +74,25 @@ export interface DeadLetter {
 const LISTED_MAX = 1_000
 
 // Masks the parts of an error that differ between messages with the same cause.
-const CAUSE = String.raw`regexp_replace(last_error,
+const CAUSE = String.raw`regexp_replace(error,
   '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\m[0-9]+\M', '…', 'g')`
 
-const MATCHES_FILTER = `last_error is not null and ${isOwnedSql()} and ($1::text is null or edge = $1) and ($2::text is null or key = $2)
-  and ($3::text is null or id = $3) and ($4::text is null or split_part(last_error, ':', 1) = $4)
+const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is null or name = $1) and ($2::text is null or ordering_key = $2)
+  and ($3::text is null or event_id = $3) and ($4::text is null or split_part(error, ':', 1) = $4)
   and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)
   and ($7::text is null or headers ->> 'account' = $7)`
 
-const ACCOUNT = `coalesce(headers ->> 'account', '')`
+const HAS_ENDED = `status in ('parked', 'failed')`
+const IS_DEAD = `${HAS_ENDED} and ${MATCHES_FILTER}`
 
-const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
+// An event that only waits, for example after a lost response, is listed after a minute. An operator who
+// has just set an override looks for its effect, so those events are listed at once.
+const IS_FAILING = `not ${HAS_ENDED} and ${MATCHES_FILTER}
+  and (failures > 0 or enqueued_at < clock_timestamp() - interval '1 minute' or error like 'HF_OVERRIDE_ACTIVE%')`
 
-// Only messages older than a minute count as failing, because a younger one may have failed on a
-// single lost response. Age is used instead of the attempt count, which grows slowly while the
-// relay backs off from an unhealthy consumer. An operator who has just set an override looks for its
-// effect, so those messages are listed at once.
-const IS_FAILING = `due_at < 'infinity' and ${MATCHES_FILTER}
-  and (created_at < clock_timestamp() - interval '1 minute' or last_error like 'HF_OVERRIDE_ACTIVE%')`
+const LETTER_COLUMNS = `name as edge, headers ->> 'event' as event, ordering_key as key, event_id as id,
+  coalesce(headers ->> 'account', '') as account, failures as attempts, error as "lastError",
+  (extract(epoch from clock_timestamp() - enqueued_at) * 1000)::float8 as "ageMs"`
 
 /** Returns up to 1,000 dead letters of a service, oldest first. */
 export async function listDeadLetters(
@@ -91,9 +100,7 @@ export async function listDeadLetters(
   filter: DeadLetterFilter = {},
 ): Promise<readonly DeadLetter[]> {
   const { rows } = await database.query<DeadLetter>(
-    `select edge, headers ->> 'event' as event, key, id, ${ACCOUNT} as account, attempts, last_error as "lastError",
-       (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs"
-     from hf.outbox where ${IS_DEAD} order by seq limit ${LISTED_MAX}`,
+    `select ${LETTER_COLUMNS} from hf.waiting_event where ${IS_DEAD} order by seq limit ${LISTED_MAX}`,
     filterParams(filter),
   )
   return rows
@@ -131,10 +138,7 @@ export async function listDeadLetterCauses(
   return groupByCause(database, IS_DEAD, filter)
 }
 
-/**
- * Like `listDeadLetterCauses`, but for events that are still being retried a minute after they were
- * emitted, or that an override holds. Otherwise their consumer is unhealthy or is failing on every event.
- */
+/** Like `listDeadLetterCauses`, but for events that are still being retried, or that an override holds. */
 export async function listRetryCauses(
   database: Database,
   filter: DeadLetterFilter = {},
@@ -148,13 +152,13 @@ async function groupByCause(
   filter: DeadLetterFilter,
 ): Promise<readonly FailureCause[]> {
   const { rows } = await database.query<FailureCause>(
-    `select edge, headers ->> 'event' as event, ${CAUSE} as cause,
-       count(*)::int as count, count(distinct nullif(key, ''))::int as keys,
+    `select name as edge, headers ->> 'event' as event, ${CAUSE} as cause,
+       count(*)::int as count, count(distinct nullif(ordering_key, ''))::int as keys,
        count(distinct headers ->> 'account')::int as accounts,
        coalesce(mode() within group (order by headers ->> 'account'), '') as account,
-       (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs",
-       (array_agg(id order by seq))[1] as "oldestId"
-     from hf.outbox where ${condition}
+       (extract(epoch from clock_timestamp() - min(enqueued_at)) * 1000)::float8 as "oldestMs",
+       (array_agg(event_id order by seq))[1] as "oldestId"
+     from hf.waiting_event where ${condition}
      group by 1, 2, 3 order by count desc, min(seq) limit ${CAUSES_MAX}`,
     filterParams(filter),
   )
@@ -178,34 +182,31 @@ export async function getDeadLetterDetails(
   id: string,
   edge?: string,
 ): Promise<readonly DeadLetterDetails[]> {
-  return selectDetails(database, MATCHES_FILTER, { id, edge }, LISTED_MAX)
+  return selectDetails(database, { id, edge }, LISTED_MAX)
 }
 
-/** Returns the number of dead letters that a redrive would affect, and the oldest 50 of them. */
+/** Returns the number of events that a redrive would affect, and the oldest 50 of them. */
 export async function previewDeadLetters(
   database: Database,
   filter: DeadLetterFilter,
 ): Promise<{ readonly count: number; readonly letters: readonly DeadLetterDetails[] }> {
   const { rows } = await database.query<{ count: number }>(
-    `select count(*)::int as count from hf.outbox where ${IS_DEAD}`,
+    `select count(*)::int as count from hf.waiting_event where ${MATCHES_FILTER}`,
     filterParams(filter),
   )
-  return { count: rows[0]?.count ?? 0, letters: await selectDetails(database, IS_DEAD, filter, 50) }
+  return { count: rows[0]?.count ?? 0, letters: await selectDetails(database, filter, 50) }
 }
 
 async function selectDetails(
   database: Database,
-  condition: string,
   filter: DeadLetterFilter,
   limit: number,
 ): Promise<readonly DeadLetterDetails[]> {
   const { rows } = await database.query<DeadLetterDetails>(
-    `select edge, headers ->> 'event' as event, key, id, ${ACCOUNT} as account, attempts, last_error as "lastError",
-       (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs",
-       due_at = 'infinity' as "isDead", payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
-       (select count(*)::int from hf.outbox later where dead.key <> '' and later.edge = dead.edge
-          and later.partition = dead.partition and later.key = dead.key and later.seq > dead.seq) as "blockedCount"
-     from (select * from hf.outbox where ${condition} order by seq limit ${limit}) as dead order by seq`,
+    `select ${LETTER_COLUMNS}, ${HAS_ENDED} as "isDead", payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
+       (select count(*)::int from hf.waiting_event where ${hasKeySql('dead.name', 'dead.ordering_key')}
+          and seq > dead.seq and dead.status <> 'failed') as "blockedCount"
+     from (select * from hf.waiting_event where ${MATCHES_FILTER} order by seq limit ${limit}) as dead order by seq`,
     filterParams(filter),
   )
   return rows
@@ -246,110 +247,94 @@ export async function listDecisions(database: Database): Promise<readonly Decisi
 }
 
 /**
- * Controls which events may be delivered although they are older than the inbox retention
- * (`retention.ts`).
+ * Retries dead letters and failing events now, with all of their attempts, and returns how many there were.
+ * `forceExpired` states that none has had an effect, so that they are delivered however old they are (K2).
  */
-export interface RenewalOptions {
-  /**
-   * The subscriptions whose dead letters block their key, such as `orders>inventory orders.placed`.
-   * If such a dead letter had no effect, neither did the messages that wait behind it, because they
-   * cannot be handled before it.
-   */
-  readonly blocking: readonly string[]
-  /** True if the operator has verified that none of the messages had an effect. */
-  readonly forceExpired?: boolean
-}
-
-/**
- * Lists the events whose dead letters block later events with the same ordering key, each prefixed
- * with its edge.
- */
-export function listBlockingEvents({ eventEdges }: System): readonly string[] {
-  return eventEdges.flatMap(({ name, source, events, nonBlockingEvents }) =>
-    events
-      .filter((each) => !nonBlockingEvents.includes(each))
-      .map((each) => `${name} ${source}.${each}`),
-  )
-}
-
-/** Requeues dead letters with their attempt count reset, and returns how many there were. */
 export async function redrive(
   database: Database,
   filter: DeadLetterFilter = {},
   decision: Decision = { by: 'unknown', reason: '' },
-  renewal: RenewalOptions = { blocking: [] },
+  { forceExpired = false }: { readonly forceExpired?: boolean } = {},
 ): Promise<number> {
-  return applyDecision(database, filter, { action: 'redrive', ...decision }, renewal)
+  return applyDecision(database, filter, { action: 'redrive', ...decision }, forceExpired)
 }
 
-/**
- * Permanently removes dead letters from the outbox, which unblocks their keys, and returns how many
- * there were.
- */
+/** Permanently removes dead letters and failing events, which unblocks their keys, and returns how many there were. */
 export async function skip(
   database: Database,
   filter: DeadLetterFilter,
   decision: Decision,
-  renewal: RenewalOptions = { blocking: [] },
 ): Promise<number> {
-  return applyDecision(database, filter, { action: 'skip', ...decision }, renewal)
+  return applyDecision(database, filter, { action: 'skip', ...decision }, false)
 }
 
-/** The number of dead letters per statement. A full batch takes about 0.1 s. */
+/** The number of dead letters per transaction. A full batch takes about 0.2 s. */
 const BATCH_SIZE = 1_000
 
-/** The timeout of each statement. A million events may be waiting behind one dead letter. */
+/** The timeout of each transaction. A million events may be waiting behind one dead letter. */
 const DECISION_TIMEOUT_MS = 60_000
 
-/** The dead letters of one partition, in order. */
-interface PartitionDeadLetters {
-  readonly edge: string
-  readonly partition: number
-  readonly seqs: readonly string[]
-}
-
 /**
- * Applies a decision to the dead letters that match now. A message that is dead-lettered again
- * meanwhile is not processed twice.
+ * Applies a decision to the events that match now, except those that are being delivered. An event that
+ * fails again meanwhile is not processed twice.
  */
 async function applyDecision(
   database: Database,
   filter: DeadLetterFilter,
   decision: Decision & Pick<DecisionRecord, 'action'>,
-  { blocking, forceExpired = false }: RenewalOptions,
+  forceExpired: boolean,
 ): Promise<number> {
   const { action, by, reason } = decision
-  const name = filter.edge ?? 'any edge'
-  const text = action === 'skip' ? SKIP : REDRIVE
-  const options = { timeoutMs: DECISION_TIMEOUT_MS }
-  const { rows } = await database.query<PartitionDeadLetters>(
-    SELECT_DEAD_LETTERS,
+  const { rows } = await database.query<{ edge: string; ids: readonly string[] }>(
+    `select name as edge, array_agg(id::text order by seq) as ids from hf.waiting_event where ${MATCHES_FILTER} group by name order by name`,
     filterParams(filter),
-    options,
+    { timeoutMs: DECISION_TIMEOUT_MS },
   )
   let count = 0
-  for (const { edge, partition, seqs } of rows) {
-    for (let from = 0; from < seqs.length; from += BATCH_SIZE) {
-      const batch = seqs.slice(from, from + BATCH_SIZE)
-      const params = [edge, partition, batch, action, by, reason, blocking, forceExpired]
-      count += await applyBatch(database, { text, params }, (changed) =>
-        decisionAuditStatement(decision, { name, item: filter.id, action, count: changed }),
+  for (const { edge, ids } of rows) {
+    for (let from = 0; from < ids.length; from += BATCH_SIZE) {
+      const selection = {
+        given: 'unnest($2::uuid[]) as given(wanted)',
+        lookup: `(name, tenant, id) = ($1, '', wanted) and (status <> 'running' and error is not null) is true`,
+        params: [edge, ids.slice(from, from + BATCH_SIZE)],
+      }
+      const change = (isSelected: string): string => decisionSql(isSelected, action)
+      count += await applyBatch(
+        database,
+        edge,
+        withLockedRows(selection, change, [action, by, reason, forceExpired]),
+        (changed) =>
+          decisionAuditStatement(decision, {
+            name: filter.edge ?? 'any edge',
+            item: filter.id,
+            action,
+            count: changed,
+          }),
       )
     }
   }
   return count
 }
 
-/** Runs a statement that records one row per message, and audits it unless it changed nothing. */
+/** Runs statements whose last one returns the `key` of each event that it has changed, and audits them unless there is none. */
 export async function applyBatch(
   database: Database,
-  { text, params }: Statement,
+  edge: string,
+  statements: readonly Statement[],
   audit: (count: number) => Statement,
 ): Promise<number> {
   return database.transaction({ timeoutMs: DECISION_TIMEOUT_MS }, async (tx) => {
-    const { rowCount } = await tx.query(text, params)
-    if (rowCount > 0) tx.beforeCommit(audit(rowCount))
-    return rowCount
+    const lock = { text: lockEdgesSql('select $1::text'), params: [edge] }
+    const results = await queryAllByIndex(tx, [lock, ...statements])
+    // The statement determines the row type.
+    const rows = (results.at(-1)?.rows ?? []) as readonly { readonly key: string }[]
+    if (rows.length === 0) return 0
+    const keys = [...new Set(rows.map(({ key }) => key))]
+    await tx.queryAll([
+      ...readyFirstEvents('select $1::text, unnest($2::text[]), 0', [edge, keys]),
+      audit(rows.length),
+    ])
+    return rows.length
   })
 }
 
@@ -361,20 +346,16 @@ export function decisionAuditStatement(
   return auditStatement({ actor: by, reason, entryId }, { kind: 'dead-letter', ...change })
 }
 
-const SELECT_DEAD_LETTERS = `
-  select edge, partition, array_agg(seq::text order by seq) as seqs
-  from hf.outbox where ${IS_DEAD} group by edge, partition order by edge, partition`
-
 // A handler runs only while it holds the event's inbox claim. If it failed, the event had not been
 // consumed before, and its changes were rolled back. An invalid message never reached a handler.
-const HAD_NO_EFFECT = `($8 or split_part(last_error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID'))`
+const HAD_NO_EFFECT = `($6 or split_part(error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID'))`
 
 const AGE_FROM_NOW = `jsonb_build_object('since',
   to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'))`
 
-// A decision resets `created_at`, but the reported lag must include the time before it.
+// A decision resets `enqueued_at`, but the reported lag must include the time before it.
 const WITH_WAIT = `headers || jsonb_build_object('waitedMs', coalesce((headers ->> 'waitedMs')::bigint, 0)
-  + greatest(0, extract(epoch from clock_timestamp() - created_at) * 1000)::bigint)`
+  + greatest(0, extract(epoch from clock_timestamp() - enqueued_at) * 1000)::bigint)`
 
 /**
  * Returns SQL that records a decision for each row of `source`, including the payload of skipped
@@ -389,7 +370,7 @@ export function buildAuditInsert(
   return `insert into hf.inbox (bucket, id, kind, state, response)
   select bucket,
     case when ${action}::text = 'skip' and row_number() over (partition by edge, id) = 1
-        and not ${isSkippedSql('decided.edge', 'decided.id')}
+        and (select 1 from hf.inbox where id = ${skipIdSql('decided.edge', 'decided.id')}) is null
       then ${skipIdSql('edge', 'id')} else hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')) end,
     hf.inbox_kind('dead'), 'dead',
     jsonb_build_object('edge', edge, 'id', id,
@@ -398,40 +379,38 @@ export function buildAuditInsert(
   from (select * from ${source}) as decided`
 }
 
-/** Returns a condition that holds if an operator has skipped an event. The arguments are SQL expressions. */
-export function isSkippedSql(edge: string, id: string): string {
-  return `exists (select from hf.inbox as decision where decision.id = ${skipIdSql(edge, id)} offset 0)`
-}
+/** The columns of a waiting event that `buildAuditInsert` needs. */
+export const AUDITED_COLUMNS =
+  'bucket, name as edge, event_id as id, ordering_key as key, headers, payload'
 
-function skipIdSql(edge: string, id: string): string {
-  return `hf.inbox_id('dead:' || ${edge}, ${id} || '/skip')`
-}
+const RENEW = `error = null, key = headers ->> 'event', enqueued_at = clock_timestamp(),
+  headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`
 
-const IS_SELECTED = `edge = $1 and partition = $2 and seq = any($3::bigint[]) and due_at = 'infinity'`
+// An event that had given up its place enters again like a new one, so `readyFirstEvents` decides whether it is first.
+const redriveSql = (isSelected: string): string => `
+  renumbered as materialized (
+    select location, hf.next_seq() as new_seq from (
+      select ctid as location from hf.waiting_event where ${isSelected} and (status = 'failed' and ordering_key <> '') is true order by seq) as ended),
+  returned as (
+    update hf.waiting_event set seq = new_seq, status = 'blocked', expires_at = null, failures = 0, retrying_since = null, retried_ms = 0, ${RENEW}
+    from renumbered where ctid = location returning ${AUDITED_COLUMNS}),
+  retried as (
+    update hf.waiting_event set ${RETRY_SQL}, ${RENEW}
+    where ${isSelected} and (status <> 'blocked' and (status <> 'failed' or ordering_key = '')) is true returning ${AUDITED_COLUMNS}),
+  changed as (select * from returned union all select * from retried)`
 
-// There is no join, so that no plan compares every dead letter with every row. All CTEs see the
-// rows as they were before the statement. Earlier messages with a dead letter's key have been
-// delivered, so every remaining row of that key with a null `due_at` is behind it.
-const buildDecisionSql = (change: string): string => `
-  with halted as materialized (
-    select key, ${HAD_NO_EFFECT} as is_new from hf.outbox
-    where ${IS_SELECTED} and key <> '' and edge || ' ' || (headers ->> 'event') = any($7::text[])),
-  renewed as (
-    update hf.outbox set created_at = clock_timestamp(),
-      headers = ${WITH_WAIT}
-        || case when ${keyNotIn('select key from halted where is_new')} then '{}' else ${AGE_FROM_NOW} end
-    where edge = $1 and partition = $2 and due_at is null and not ${keyNotIn('select key from halted')}
-      -- Recent rows are well within the retention and need no update.
-      and created_at < clock_timestamp() - interval '1 day'),
-  changed as (${change} where ${IS_SELECTED} returning bucket, edge, id, key, headers, payload)
-  ${buildAuditInsert('changed', ['$4', '$5', '$6'])}`
-
-const SKIP = buildDecisionSql('delete from hf.outbox')
-
-const REDRIVE = buildDecisionSql(`
-  update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
-    state_seq = nextval('hf.seq'),
-    headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`)
+// If the first event of a key has had no effect, neither have those behind it. Recent ones are well within the retention.
+const decisionSql = (isSelected: string, action: DecisionRecord['action']): string => `
+  with renewed as (
+    update hf.waiting_event set enqueued_at = clock_timestamp(), headers = ${WITH_WAIT} || case when is_new then ${AGE_FROM_NOW} else '{}' end
+    from (select location, is_new from (
+      select ordering_key, seq, ${HAD_NO_EFFECT} from hf.waiting_event where ${isSelected} and (status not in ('failed', 'blocked')) is true) as first(wanted, after_seq, is_new), lateral (
+      select ctid as location from hf.waiting_event
+      where ${hasKeySql('$1::text', 'wanted')} and seq > after_seq and enqueued_at < clock_timestamp() - interval '1 day' offset 0) as later offset 0) as behind
+    where ctid = location),
+  ${action === 'skip' ? `changed as (delete from hf.waiting_event where ${isSelected} returning ${AUDITED_COLUMNS})` : redriveSql(isSelected)},
+  recorded as (${buildAuditInsert('changed', ['$3', '$4', '$5'])})
+  select key from changed`
 
 function filterParams(filter: DeadLetterFilter): readonly unknown[] {
   const { edge, key, id, code, event, cause, account } = filter

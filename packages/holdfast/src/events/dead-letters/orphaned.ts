@@ -15,6 +15,7 @@ import type { System } from '../../model/index.ts'
 import { type Database, queryWithRelaySettings, type Statement } from '../../db/index.ts'
 import {
   applyBatch,
+  AUDITED_COLUMNS,
   buildAuditInsert,
   type Decision,
   decisionAuditStatement,
@@ -46,16 +47,19 @@ export async function findOrphanedEvents(
   return (found?.rows ?? []) as readonly OrphanedEvents[]
 }
 
-const SELECT_ORPHANED = `
+const selectOrphaned = (table: string, edge: string, since: string): string => `(
   with recursive found as (
-    select min(edge) as edge from hf.outbox
+    select min(${edge}) as wanted from hf.${table}
     union all
-    select (select min(edge) from hf.outbox where edge > found.edge) from found where edge is not null)
-  select edge, events, "oldestMs" from found cross join lateral (
-    select count(*)::int as events,
-      (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs"
-    from (select created_at from hf.outbox where outbox.edge = found.edge limit ${COUNT_MAX}) as each) as waiting
-  where edge <> all($1::text[]) and "oldestMs" > 60000`
+    select (select min(${edge}) from hf.${table} where ${edge} > wanted) from found where wanted is not null)
+  select wanted collate "C" as edge, since from found, lateral (
+    select ${since} as since from hf.${table} where ${edge} = wanted limit ${COUNT_MAX}) as each
+  where wanted <> all($1::text[]))`
+
+const SELECT_ORPHANED = `
+  select edge, count(*)::int as events, (extract(epoch from clock_timestamp() - min(since)) * 1000)::float8 as "oldestMs"
+  from (${selectOrphaned('outbox', 'edge', 'created_at')} union all ${selectOrphaned('waiting_event', 'name', 'enqueued_at')}) as pending
+  group by edge having min(since) < clock_timestamp() - interval '1 minute' order by edge`
 
 /** The maximum number of events that one statement discards. */
 const PURGE_BATCH_SIZE = 10_000
@@ -71,7 +75,7 @@ export async function purgeOrphanedEvents(
   retainedTypes: readonly string[] = [],
 ): Promise<number> {
   const params = [edge, 'skip', decision.by, decision.reason, retainedTypes]
-  const count = await applyBatch(database, { text: PURGE, params }, (changed) =>
+  const count = await applyBatch(database, edge, [{ text: PURGE, params }], (changed) =>
     purgeAuditStatement(edge, decision, changed),
   )
   if (count < PURGE_BATCH_SIZE) return count
@@ -83,10 +87,13 @@ export function purgeAuditStatement(edge: string, decision: Decision, count: num
   return decisionAuditStatement(decision, { name: edge, action: 'purge', count })
 }
 
+const isPurged = (table: string, edge: string, lock = ''): string => `ctid = any(array(
+  select ctid from hf.${table} where ${edge} = $1 and coalesce(headers ->> 'event', '') <> all($5::text[]) limit ${PURGE_BATCH_SIZE} ${lock}))`
+
+// A relay that moves an outbox row locks it before the edge, so such a row is left for the next purge.
 const PURGE = `
-  with letter as (
-    delete from hf.outbox where ctid = any(array(
-      select ctid from hf.outbox where edge = $1 and coalesce(headers ->> 'event', '') <> all($5::text[])
-      limit ${PURGE_BATCH_SIZE}))
-    returning bucket, edge, id, key, headers, payload)
-  ${buildAuditInsert('letter', ['$2', '$3', '$4'])}`
+  with unsent as (delete from hf.outbox where ${isPurged('outbox', 'edge', 'for update skip locked')} returning bucket, edge, id, key, headers, payload),
+  waiting as (delete from hf.waiting_event where ${isPurged('waiting_event', 'name')} returning ${AUDITED_COLUMNS}),
+  letter as (select * from unsent union all select * from waiting),
+  recorded as (${buildAuditInsert('letter', ['$2', '$3', '$4'])})
+  select key from letter`

@@ -25,9 +25,6 @@ export const EVENT_MEDIA_TYPE = 'application/cloudevents+json'
 /** The media type of several CloudEvents as JSON. */
 export const BATCH_MEDIA_TYPE = 'application/cloudevents-batch+json'
 
-/** Marks a delivery within the process, for which a broker's queue waits. */
-export const HOLDS_QUEUE_HEADER = 'holdfast-holds-queue'
-
 /** The maximum number of events in one request. */
 const EVENTS_MAX = 1_000
 
@@ -44,6 +41,17 @@ export function writeEnvelopes(messages: readonly Message[], source: string): Ui
   return new TextEncoder().encode(
     JSON.stringify(messages.map((message) => toCloudEvent(message, source))),
   )
+}
+
+/** Encodes one message in structured mode, or several as a batch. */
+export function encodeMessages(
+  messages: readonly Message[],
+  source: string,
+): { readonly type: string; readonly body: Uint8Array } {
+  const [first] = messages
+  return first !== undefined && messages.length === 1
+    ? { type: EVENT_MEDIA_TYPE, body: writeEnvelope(first, source) }
+    : { type: BATCH_MEDIA_TYPE, body: writeEnvelopes(messages, source) }
 }
 
 /** Encodes a message as the headers and body of a binary-mode request. */

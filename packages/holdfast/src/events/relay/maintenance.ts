@@ -1,6 +1,6 @@
 /**
  * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, resumes
- * delivery of leftover parked events, and reports orphaned events.
+ * delivery of leftover waiting events, and reports orphaned events.
  *
  * Invariants:
  *   P1. No error stops maintenance. The next round picks up any unfinished work.
@@ -37,26 +37,23 @@ const PRODUCTIVE_ROWS_MIN = 500
 /** The callbacks that receive the findings of maintenance. */
 export interface MaintenanceOptions {
   readonly onError: (error: unknown) => void
-  /**
-   * Called for an incoming edge that has parked events. The relay may already be handling that
-   * edge.
-   */
-  readonly onParkedEdge: (edge: EventEdge) => void
+  /** Called if an incoming edge has waiting events. They come from a broker, which may have been removed. */
+  readonly onIncomingEvents: () => void
 }
 
 /** Runs the maintenance of one service's database. */
 export class Maintenance {
   readonly #serviceContext: ServiceContext
   readonly #onError: (error: unknown) => void
-  readonly #onParkedEdge: (edge: EventEdge) => void
+  readonly #onIncomingEvents: () => void
   readonly #loop: BackgroundLoop
   /** The inbox range that was scanned last. */
   #lastRange: number | undefined
 
-  constructor(serviceContext: ServiceContext, { onError, onParkedEdge }: MaintenanceOptions) {
+  constructor(serviceContext: ServiceContext, { onError, onIncomingEvents }: MaintenanceOptions) {
     this.#serviceContext = serviceContext
     this.#onError = onError
-    this.#onParkedEdge = onParkedEdge
+    this.#onIncomingEvents = onIncomingEvents
     this.#loop = new BackgroundLoop(serviceContext, {
       name: 'maintenance',
       step: () => this.#runRound(),
@@ -83,17 +80,16 @@ export class Maintenance {
     return ROUND_INTERVAL_MS_MIN * (1 + this.#serviceContext.world.random.float())
   }
 
-  /** Finds outbox rows that are parked or orphaned. */
+  /** Finds events that are incoming or orphaned. */
   async #checkLeftoverRows(): Promise<void> {
     const { database, service, system } = this.#serviceContext
-    const isParked = ({ source, target }: EventEdge): boolean =>
+    const isIncoming = ({ source, target }: EventEdge): boolean =>
       target === service.name && source !== target
-    const parked = system.eventEdges.filter(isParked)
-    const eventEdges = system.eventEdges.filter((each) => !isParked(each))
+    const incoming = system.eventEdges.filter(isIncoming)
+    const eventEdges = system.eventEdges.filter((each) => !isIncoming(each))
     for (const { edge, events, oldestMs } of await findOrphanedEvents(database, { eventEdges })) {
-      const own = parked.find(({ name }) => name === edge)
-      if (own !== undefined) {
-        this.#onParkedEdge(own)
+      if (incoming.some(({ name }) => name === edge)) {
+        this.#onIncomingEvents()
         continue
       }
       const summary = `${events} events are pending, the oldest for ${Math.round(oldestMs / 1_000)} s`

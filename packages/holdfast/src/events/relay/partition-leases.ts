@@ -9,10 +9,9 @@
  *   U3. A relay that cannot reach a consumer does not prevent other relays from trying. It releases
  *       the edge during any backoff that is longer than a lease. Backoff delays grow, so an outage
  *       that affects all relays causes little lease contention.
- *   U4. A relay that takes over an expired lease stays in crash-recovery mode for
- *       CRASH_RECOVERY_MS, because a poison message may have crashed the previous holder.
+ *   U4. A relay remembers that it has taken over an expired lease, because an event may have crashed
+ *       the previous holder.
  */
-import { Deadline } from '../../base/time/index.ts'
 import { createLeaseStore, HeldLeases } from '../../db/leases/index.ts'
 import { uuid } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
@@ -24,25 +23,16 @@ import type { Partition } from '../../execution/outbox/index.ts'
  */
 export const LEASE_MS = 5_000
 
-/**
- * This exceeds the longest retry backoff, so that a failed message is retried while crash recovery
- * is still active.
- */
-const CRASH_RECOVERY_MS = 60_000
-
 /** The leases of one relay. */
 export class PartitionLeases {
-  readonly #serviceContext: ServiceContext
   readonly #leases: HeldLeases
-  #partitions: readonly Partition[]
+  readonly #partitions: readonly Partition[]
   #timeline = 0n
-  #crashRecoveryUntil: Deadline
+  readonly #inherited = new Set<string>()
 
   constructor(serviceContext: ServiceContext, partitions: readonly Partition[]) {
     const { clock, random } = serviceContext.world
-    this.#serviceContext = serviceContext
     this.#partitions = partitions
-    this.#crashRecoveryUntil = Deadline.in(clock, 0)
     const store = createLeaseStore({
       database: serviceContext.database,
       clock,
@@ -63,11 +53,6 @@ export class PartitionLeases {
     })
   }
 
-  /** Adds partitions to acquire, starting with the next renewal. */
-  add(partitions: readonly Partition[]): void {
-    this.#partitions = [...this.#partitions, ...partitions]
-  }
-
   /** True once a third of the lease time has passed since the last attempt to renew. */
   get isRenewalDue(): boolean {
     return this.#leases.nextRenewal.hasPassed()
@@ -78,9 +63,8 @@ export class PartitionLeases {
     const wanted = new Set(this.#partitions.filter(isWanted).map(leaseNameOf))
     // The state is updated in the same turn as the leases, before any dispatch can use them.
     await this.#leases.renew(wanted, (leases) => {
-      if (leases.some(({ isInherited }) => isInherited))
-        this.#crashRecoveryUntil = Deadline.in(this.#serviceContext.world.clock, CRASH_RECOVERY_MS)
-      for (const { token } of leases) {
+      for (const { name, token, isInherited } of leases) {
+        if (isInherited) this.#inherited.add(name)
         const timeline = token >> 32n
         if (timeline > this.#timeline) this.#timeline = timeline
       }
@@ -95,11 +79,9 @@ export class PartitionLeases {
     return this.#timeline
   }
 
-  /**
-   * True while a message that crashed the previous holder may be retried (V5 in `edge-sender.ts`).
-   */
-  get isRecoveringFromCrash(): boolean {
-    return !this.#crashRecoveryUntil.hasPassed()
+  /** Returns true once after any of the partitions was taken over (U4). */
+  takeInherited(partitions: readonly Partition[]): boolean {
+    return partitions.filter((each) => this.#inherited.delete(leaseNameOf(each))).length > 0
   }
 
   /** Returns the partitions that are currently held. */

@@ -21,7 +21,7 @@ import {
   undeclaredFix,
   subtractRoutes,
 } from '../../execution/outbox/index.ts'
-import type { RelayProblem } from './health.ts'
+import type { RelayProblem } from '../delivery/health.ts'
 
 const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }
 
@@ -40,9 +40,9 @@ export class SubscriptionMonitor {
     this.#nextHeartbeat = Deadline.in(serviceContext.world.clock, 0)
   }
 
-  /** The event types on an edge whose subscription was abandoned at the last heartbeat. */
-  abandonedOn(edge: string): readonly string[] {
-    return this.#abandoned.filter((each) => each.edge === edge).map(({ event }) => event)
+  /** True if the subscription was abandoned at the last heartbeat. */
+  isAbandoned(edge: string, event: string): boolean {
+    return this.#abandoned.some((each) => each.edge === edge && each.event === event)
   }
 
   /** One problem for each abandoned subscription. */

@@ -1,5 +1,5 @@
 /**
- * Measures the backlog of each edge, so that a producer can reject or drop events when too many are
+ * Measures the backlog of each edge, in the outbox and on the work queue, so that a producer can reject or drop events when too many are
  * pending.
  *
  * With an unbounded outbox, a subscriber's outage eventually fills the producer's disk and takes
@@ -36,13 +36,10 @@ import {
 } from '../../db/index.ts'
 import type { Clock } from '../../base/world/index.ts'
 import { PARTITIONS, partitionsOf } from './partition.ts'
-import { keyNotIn } from './reader.ts'
 import {
   heldParams,
   heldSql,
-  IS_PASSED,
   IS_READY,
-  isInState,
   NO_WATERMARK,
   noWatermark,
   selectPending,
@@ -59,6 +56,8 @@ export interface Backlog {
   readonly events: number
   /** How long the oldest event has been deliverable, in milliseconds. */
   readonly oldestMs: number
+  /** True if the work queue has rows of the edge. */
+  readonly isQueued: boolean
   /** The events with an active subscription on this edge, for example `orders.placed`. */
   readonly subscribed: readonly string[]
   /** Present once the backlog has reached half of a limit. */
@@ -101,11 +100,6 @@ export class BacklogGauge {
   readonly #database: object
   readonly #clock: Clock
   readonly #edges: readonly string[]
-  /**
-   * The subscriptions whose dead letters do not block their key, such as `orders>inventory
-   * orders.placed`.
-   */
-  readonly #nonBlockingSubscriptions: readonly string[]
   readonly #countMax: number
   readonly #events: readonly Event[]
   readonly #producer: string | undefined
@@ -120,9 +114,6 @@ export class BacklogGauge {
     this.#database = database
     this.#clock = clock
     this.#edges = edges.map(({ name }) => name)
-    this.#nonBlockingSubscriptions = edges.flatMap(({ name, source, nonBlockingEvents }) =>
-      nonBlockingEvents.map((event) => `${name} ${source}.${event}`),
-    )
     this.#events = eventsOf(contract)
     this.#countMax = Math.max(0, ...this.#events.map(({ backlog }) => backlog.eventsMax))
     this.#producer = this.#events.length === 0 ? undefined : contract['~contract'].name
@@ -160,7 +151,7 @@ export class BacklogGauge {
   ): Promise<Backlog> {
     const params = [
       2 * this.#countMax,
-      this.#nonBlockingSubscriptions,
+      backlog.edge,
       ...heldParams(partitionsOf(backlog.edge), watermarkOf),
     ]
     const result = await query({ text: MEASURE_ACCOUNTS, params })
@@ -178,12 +169,7 @@ export class BacklogGauge {
     const startedMs = this.#clock.monotonicMs()
     this.#nextMeasurement = Deadline.in(this.#clock, MEASURE_TIMEOUT_MS)
     const partitions = this.#edges.flatMap(partitionsOf)
-    const params = [
-      this.#countMax,
-      this.#nonBlockingSubscriptions,
-      this.#producer ?? '',
-      ...heldParams(partitions, watermarkOf),
-    ]
+    const params = [this.#countMax, this.#producer ?? '', ...heldParams(partitions, watermarkOf)]
     try {
       const result = await query({ text: MEASURE, params, isPlannedOnce: true })
       // The query determines the row type.
@@ -248,23 +234,15 @@ function eventsOf(contract: Contract): readonly Event[] {
   return Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event')
 }
 
-const isOneOf = (subscriptions: string): string =>
-  `edge || ' ' || (headers ->> 'event') = any(${subscriptions}::text[])`
+/** A blocked event is as old as the first one with its key, at most. */
+const WAITING_SINCE = `case when status in ('scheduled', 'ready', 'running') then enqueued_at end`
 
-/** Selects the keys that are blocked. `skips` lists the subscriptions whose dead letters block none. */
-const selectBlockedKeys = (skips: string): string => `
-  select key from hf.outbox where ${isInState('retry')} and key <> ''
-  union all select key from hf.outbox where ${isInState('dead')} and key <> '' and not ${isOneOf(skips)}
-  union all select key from hf.outbox where ${isInState('redriven')} and key <> ''`
-
-// Unlike `MEASURE`, this reads every row, so it runs only while the backlog is large.
+// Unlike `MEASURE`, this reads every row of the outbox, so it runs only while the backlog is large.
 const MEASURE_ACCOUNTS = `
   with account as materialized (
-    select coalesce(headers ->> 'account', '') as name, count(*)::int as events,
-      min(created_at) filter (where due_at = '-infinity' or last_error is not null and due_at < 'infinity'
-        or due_at is null and ${keyNotIn(`select key from ${heldSql(3)}, lateral (${selectBlockedKeys('$2')}) as blocked`)}) as oldest
-    from (select each.* from ${heldSql(3)},
-      lateral (${selectPending('key, headers, due_at, last_error, created_at')}) as each limit $1) as pending
+    select coalesce(headers ->> 'account', '') as name, count(*)::int as events, min(since) as oldest from (
+      select each.* from ${heldSql(3)}, lateral (${selectPending('headers, case when due_at is null then created_at end as since')}) as each
+      union all select headers, ${WAITING_SINCE} from hf.waiting_event where name = $2 limit $1) as pending
     group by 1)
   select name as account, events, (select sum(events)::int from account) as total,
     (select coalesce(json_agg(first order by "oldestMs" desc), '[]') from (
@@ -272,31 +250,25 @@ const MEASURE_ACCOUNTS = `
       from account where oldest is not null order by oldest, name limit 3) as first) as oldest
   from (select * from account order by events desc, name limit 1) as largest`
 
-const selectFirstUnblocked = (condition: string): string => `
-  (select created_at from hf.outbox where ${condition} and ${keyNotIn(selectBlockedKeys('$2'))}
-    order by seq limit 1)`
-
-// Conditions on indexed columns alone allow an index-only count. Counting stops at the limit, which
-// applies to all partitions together. The edges of other releases have no watermarks.
+// Conditions on indexed columns alone allow an index-only count of the outbox. Counting stops at the limit,
+// which applies to all partitions together. The edges of other releases have no watermarks.
 const MEASURE = `
   with queue as materialized (
-    select * from ${heldSql(4)}
+    select * from ${heldSql(3)}
     union all
-    select distinct edge, partition::smallint, 0, '{}', '${NO_WATERMARK.delayed}'::timestamptz, 0, 0, 0
+    select distinct edge, partition::smallint, 0, '${NO_WATERMARK.delayed}'::timestamptz
     from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as partition
-    where split_part(edge, '>', 1) = $3 and edge <> all($4::text[]))
-  select edges.edge, events, age as "oldestMs",
+    where split_part(edge, '>', 1) = $2 and edge <> all($3::text[]))
+  select edges.edge, least(counted.events + waiting.events, $1)::int as events,
+    coalesce(extract(epoch from clock_timestamp() - least(oldest.since, waiting.since)) * 1000, 0)::float8 as "oldestMs",
+    waiting.events > 0 or (select 1 from hf.waiting_event_account_turn where name = edges.edge limit 1) is not null as "isQueued",
     array(select event from hf.subscription where edge = edges.edge) as subscribed
-  from (select distinct edge from queue) as edges
-    cross join lateral (select count(*)::int as events from (
+  from (select distinct edge from queue) as edges,
+    lateral (select count(*) as events from (
       select 1 from queue as held cross join lateral (${selectPending('1')}) as each
-      where held.edge = edges.edge limit $1) as counted) as counted
-    cross join lateral (
-      select coalesce(max(extract(epoch from clock_timestamp() - created_at) * 1000), 0)::float8 as age
-      from queue as held cross join lateral (
-        ${selectFirstUnblocked(IS_PASSED)} union all ${selectFirstUnblocked(IS_READY)}
-        union all
-        (select created_at from hf.outbox where ${isInState('retry')} limit $1)
-        union all
-        (select created_at from hf.outbox where ${isInState('redriven')} limit $1)) as either
-      where held.edge = edges.edge) as oldest`
+      where held.edge = edges.edge limit $1::bigint) as counted) as counted,
+    lateral (select min(created_at) as since from queue as held,
+      lateral (select created_at from hf.outbox where ${IS_READY} order by seq limit 1) as first
+      where held.edge = edges.edge) as oldest,
+    lateral (select count(*) as events, min(since) as since from (
+      select ${WAITING_SINCE} as since from hf.waiting_event where name = edges.edge limit $1) as each) as waiting`

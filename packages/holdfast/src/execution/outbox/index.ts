@@ -1,6 +1,6 @@
 /**
- * The transactional outbox: writes events with the transaction that emits them, and reads them for
- * the relay.
+ * The transactional outbox: writes events with the transaction that emits them, reads them for
+ * the relay, and stores those that wait on the work queue.
  */
 export { adjustBacklog, BacklogGauge, backlogOf } from './backlog.ts'
 export { purgeCancelable } from './cancellation.ts'
@@ -16,35 +16,23 @@ export { LowWatermarks, watermarksOf } from './low-watermark.ts'
 export { notifyOnCommit, OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
 export {
   KEY_LENGTH_MAX,
+  hash,
   type Partition,
   partitionOf,
   PARTITIONS,
   partitionsOf,
 } from './partition.ts'
-export {
-  findDuePartitions,
-  deleteAndFetch,
-  type FailureUpdate,
-  type OutboxHeaders,
-  keyNotIn,
-  recordFailures,
-  type OutboxRow,
-  deleteDelivered,
-} from './reader.ts'
-export { fetchRetries, findDueFlows, type Flow, flowOf } from './retries.ts'
+export { deleteAndFetch, deleteDelivered, findDueEdges, type OutboxRow } from './reader.ts'
 export {
   heldParams,
   heldSql,
   IS_DELAYED,
-  IS_PASSED,
   IS_RECENT,
-  isInState,
   noWatermark,
-  selectPending,
-  SERVER_SQL,
   type WatermarkLookup,
 } from './scan-bounds.ts'
-export { delayedEventWork, SELECT_RETRY_TIMES, selectUndelivered } from './simulator-sql.ts'
+export { eventWork, selectUndelivered } from './simulator-sql.ts'
+export type { OutboxHeaders, StoredEvent } from './stored-event.ts'
 export {
   ABANDONED_MS,
   activateSubscriptions,
@@ -59,4 +47,21 @@ export {
   undeclaredFix,
   subtractRoutes,
 } from './subscriptions.ts'
+export {
+  type ClaimedEvent,
+  countWaiting,
+  type Ending,
+  enqueueReceived,
+  findWaiting,
+  hasKeySql,
+  lockEdgesSql,
+  moveToQueue,
+  readyFirstEvents,
+  settle,
+  skipIdSql,
+  takeAlong,
+  WAITING_TABLE,
+  type WaitingEvent,
+  withLockedRows,
+} from './waiting.ts'
 export { writeEvents, prepareOutboxWrite, buildSizeHeader, createEventId } from './writer.ts'

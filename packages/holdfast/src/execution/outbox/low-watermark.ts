@@ -10,13 +10,12 @@
  * lower ones. However, a writer locks the outbox table before it allocates a `seq` and holds the
  * lock until its transaction ends. The algorithm therefore reads the sequence value and then the
  * holders of that lock. Once all of them have ended, every row up to that value is either visible
- * or rolled back. A failure and a redrive also draw a number under that lock. A delayed event is
+ * or rolled back. A delayed event is
  * never due before it is written, so the same reasoning applies to the database's clock.
  *
  * Invariants:
- *   W1. No row is, or ever will be, below the watermark of its kind, unless the watermark lists it
- *       in `passed`. It is at most the lowest other row, and at most a sequence value or a time whose
- *       writers have all ended.
+ *   W1. No row is, or ever will be, below the watermark of its kind. It is at most the lowest row,
+ *       and at most a sequence value or a time whose writers have all ended.
  *   W2. The sequence, the writers and the lowest rows are read by three separate statements, in
  *       that order. A single statement would use a snapshot from before the writers ended.
  *   W3. An unexpected state can delay messages but cannot lose them. The lowest row is searched for
@@ -33,21 +32,14 @@
  * never advance.
  */
 import { Deadline } from '../../base/time/index.ts'
-import {
-  type Database,
-  OUTBOX_FAILED_KEY,
-  OUTBOX_STATE_SEQ,
-  queryWithRelaySettings,
-} from '../../db/index.ts'
+import { type Database, queryWithRelaySettings } from '../../db/index.ts'
 import { type Clock, parseDateMs } from '../../base/world/index.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,
   heldSql,
   IS_DELAYED,
-  IS_PASSED,
   IS_READY,
-  isInState,
   NO_WATERMARK,
   noWatermark,
   SERVER_SQL,
@@ -68,7 +60,7 @@ const ADVANCE_INTERVAL_MS = 250
 const DELIVERED_MIN = 100
 
 /**
- * The interval between advances without deliveries. Other processes, failures and cancellations also
+ * The interval between advances without deliveries. Other processes and cancellations also
  * leave dead entries.
  */
 const ADVANCE_INTERVAL_MS_MAX = 5_000
@@ -254,24 +246,10 @@ const SELECT_WRITERS = `
 /** Unlike a cast to text, this does not depend on the session's `DateStyle`. */
 const toIso = (time: string): string => `to_json(${time}) #>> '{}'`
 
-const selectLowest = (column: string, condition: string, settled = '$1::bigint'): string =>
-  `least(${settled}, (select ${column} from hf.outbox where ${condition} order by 1 limit 1))`
-
-/** The most blocked rows that the watermark of a partition passes. Every scan looks each of them up. */
-const PASSED_MAX = 1_000
-
-const NEXT_READY = `least($1::bigint, (
-  select seq from (select seq, key as own_key, row_number() over (order by seq) as place from hf.outbox where ${IS_READY}) as pending
-  where place + cardinality(held.passed::bigint[]) > ${PASSED_MAX}
-    or (select 1 from hf.outbox where ${OUTBOX_FAILED_KEY} = hashtext(held.edge || own_key) limit 1) is null
-  limit 1))`
+const selectLowest = (column: string, condition: string, settled: string): string =>
+  `least(${settled}, (select ${column} from hf.outbox where ${condition} and ${column} < ${settled} order by 1 limit 1))`
 
 const SELECT_WATERMARKS = `
-  select edge, partition, next.ready::text,
-    array(select seq from hf.outbox where ${IS_PASSED}
-      union all select seq from hf.outbox where ${IS_READY} and seq < next.ready)::text as passed,
-    ${toIso(selectLowest('due_at', `${IS_DELAYED} and due_at < $2::text::timestamptz`, '$2::text::timestamptz'))} as delayed,
-    ${selectLowest(OUTBOX_STATE_SEQ, isInState('retry'))}::text as retry,
-    ${selectLowest(OUTBOX_STATE_SEQ, isInState('dead'))}::text as dead,
-    ${selectLowest(OUTBOX_STATE_SEQ, isInState('redriven'))}::text as redriven
-  from ${heldSql(3)}, lateral (select greatest(held.ready, ${NEXT_READY}) as ready offset 0) as next`
+  select edge, partition, greatest(held.ready, ${selectLowest('seq', IS_READY, '$1::bigint')})::text as ready,
+    ${toIso(selectLowest('due_at', IS_DELAYED, '$2::text::timestamptz'))} as delayed
+  from ${heldSql(3)}`

@@ -1,17 +1,9 @@
 /**
  * What an idle relay needs to notice new rows: a query for the next due row, and a notification.
  */
-import { type Executor, isOwnedSql, OUTBOX_STATE_SEQ } from '../../db/index.ts'
+import { type Executor, isOwnedSql } from '../../db/index.ts'
 import type { Partition } from './partition.ts'
-import {
-  heldParams,
-  heldSql,
-  IS_DELAYED,
-  IS_PASSED,
-  IS_READY,
-  isInState,
-  type WatermarkLookup,
-} from './scan-bounds.ts'
+import { heldParams, heldSql, IS_DELAYED, IS_READY, type WatermarkLookup } from './scan-bounds.ts'
 
 /** The channel that relays listen on. Like a table's name, it differs between services. */
 export const OUTBOX_CHANNEL = 'hf.outbox'
@@ -20,8 +12,7 @@ export const OUTBOX_CHANNEL = 'hf.outbox'
 const HORIZON = `now() + interval '1 minute'`
 
 /**
- * Returns a SQL expression for the time at which the first row of these partitions is due. A row
- * that waits for a retry keeps the relay awake, so it counts as due. The expression runs
+ * Returns a SQL expression for the time at which the first row of these partitions is due. It runs
  * without the relay's planner settings, so each subquery is ordered to make it use its index.
  */
 export function selectNextDue(
@@ -30,13 +21,9 @@ export function selectNextDue(
   bind: (value: unknown) => string,
 ): string {
   const rows = `hf.outbox where ${isOwnedSql()}`
-  const first = `order by ${OUTBOX_STATE_SEQ} limit 1`
   return `(select min(least(
       (select now() from ${rows} and ${IS_READY} order by seq limit 1),
-      (select now() from ${rows} and ${IS_PASSED} order by seq limit 1),
-      (select due_at from ${rows} and ${IS_DELAYED} and due_at < ${HORIZON} order by due_at limit 1),
-      (select now() from ${rows} and ${isInState('redriven')} ${first}),
-      (select now() from hf.outbox where ${isInState('retry')} ${first})))
+      (select due_at from ${rows} and ${IS_DELAYED} and due_at < ${HORIZON} order by due_at limit 1)))
     from ${heldSql(heldParams(partitions, watermarkOf).map((each) => bind(each)))})`
 }
 

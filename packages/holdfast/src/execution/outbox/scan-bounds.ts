@@ -2,35 +2,18 @@
  * The SQL conditions that find the rows of a partition, starting at its low watermark
  * (`low-watermark.ts`). Each refers to the relation `held`, which has one row for each partition.
  */
-import { OUTBOX_STATE, OUTBOX_STATE_SEQ } from '../../db/index.ts'
 import type { Partition } from './partition.ts'
 
 /** Where the scan for each kind of row starts. No row of that kind is below it. */
 export interface Watermark {
   /** A `seq`, for the rows with a null `due_at`. */
   readonly ready: string
-  /**
-   * The exceptions to `ready`, as a PostgreSQL array of `seq`. They waited behind a failed row, which
-   * can take days, and would otherwise have held the watermark back.
-   */
-  readonly passed: string
-  /** A `due_at` in ISO 8601, for the delayed events that have not failed. */
+  /** A `due_at` in ISO 8601, for the delayed events. */
   readonly delayed: string
-  /** These are values of `OUTBOX_STATE_SEQ`. */
-  readonly retry: string
-  readonly dead: string
-  readonly redriven: string
 }
 
 /** The watermark with which a scan reads its whole partition. */
-export const NO_WATERMARK: Watermark = {
-  ready: '0',
-  passed: '{}',
-  delayed: '0001-01-01T00:00:00Z',
-  retry: '0',
-  dead: '0',
-  redriven: '0',
-}
+export const NO_WATERMARK: Watermark = { ready: '0', delayed: '0001-01-01T00:00:00Z' }
 
 /** Returns the watermark of a partition. */
 export interface WatermarkLookup {
@@ -52,12 +35,8 @@ const HELD_COLUMNS = [
   ['edge', 'text'],
   ['partition', 'smallint'],
   ['ready', 'bigint'],
-  ['passed', 'text'],
   // Drizzle on postgres.js cannot send an array of timestamps.
   ['delayed', 'text[]::timestamptz'],
-  ['retry', 'bigint'],
-  ['dead', 'bigint'],
-  ['redriven', 'bigint'],
 ] as const
 
 /** Returns the parameters of `heldSql`. */
@@ -97,26 +76,13 @@ export const isListed = (listed: string): string => `ctid = any(array(
   select (select ctid from hf.outbox one where (one.edge, one.partition, one.seq) = (listed.edge, listed.partition, listed.seq))
   from (${listed}) as listed(edge, partition, seq)))`
 
-/** Matches the other rows that have no due time. */
-export const IS_PASSED: string = `due_at is null
-  and ${isListed('select held.edge, held.partition, unnest(held.passed::bigint[])')}`
-
-/** Matches the delayed events that have not failed, due or not. */
+/** Matches the delayed events, due or not. */
 export const IS_DELAYED =
-  'edge = held.edge and partition = held.partition and due_at >= held.delayed and last_error is null'
-
-/** Matches the rows that wait for a retry, the dead letters, or the redriven rows. */
-export const isInState = (state: 'retry' | 'dead' | 'redriven'): string =>
-  `${OUTBOX_STATE} = '${state} ' || held.edge || ' ' || held.partition::text and ${OUTBOX_STATE_SEQ} >= held.${state}`
+  'edge = held.edge and partition = held.partition and due_at >= held.delayed'
 
 /** Selects each row of the partition once. `is true` keeps the planner from using the primary key. */
 export function selectPending(columns: string): string {
-  const older = [IS_DELAYED, isInState('retry'), isInState('dead'), isInState('redriven')]
-  return [
-    IS_PASSED,
-    IS_RECENT,
-    ...older.map((condition) => `${condition} and (seq < held.ready) is true`),
-  ]
+  return [IS_RECENT, `${IS_DELAYED} and (seq < held.ready) is true`]
     .map((condition) => `select ${columns} from hf.outbox where ${condition}`)
     .join(' union all ')
 }

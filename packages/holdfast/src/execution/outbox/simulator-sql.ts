@@ -5,37 +5,37 @@
  */
 import type { DueWork } from '../background/index.ts'
 import type { Route } from './subscriptions.ts'
+import { hasKeySql } from './waiting.ts'
 
-/** Matches the rows of delayed events that have not failed. Others are due or retrying. */
-const IS_DELAYED_EVENT = 'coalesce(isfinite(due_at), false) and last_error is null'
-
-/** Selects the times at which failed deliveries are retried, as `ms` since the Unix epoch. */
-export const SELECT_RETRY_TIMES = `select (extract(epoch from due_at) * 1000)::float8 as ms
-  from hf.outbox where isfinite(due_at) and last_error is not null group by 1`
-
-/** Describes when the delayed events are due. */
-export function delayedEventWork(ignored: readonly Route[]): DueWork {
+/** Describes when the delayed events and the retries are due. */
+export function eventWork(ignored: readonly Route[]): DueWork {
   return {
     table: 'hf.outbox',
     query: () => `
       select concat('delayed event ', headers ->> 'event', ' on ', edge) as name,
-        min(due_at) as due_at, count(*) as timers, null as detail
-      from hf.outbox where ${IS_DELAYED_EVENT} and ${isNoneOf(ignored)}
-      group by 1, date_trunc('second', due_at)`,
+        min(due_at) as due_at, count(*) as timers, null as detail, false as is_awaited
+      from hf.outbox where due_at is not null and ${isNoneOf('edge', ignored)}
+      group by 1, date_trunc('second', due_at)
+      union all
+      select concat('the retry of ', headers ->> 'event', ' on ', name), min(wake_at), count(*), max(error), true
+      from hf.waiting_event where status = 'scheduled' and ${isNoneOf('name', ignored)}
+      group by 1, date_trunc('second', wake_at)`,
   }
 }
 
-/** Counts the events that are not delayed, by edge. A row that is never due is a dead letter. */
+/** Counts the events that are due and the dead letters, by edge. A blocked event waits for one of those, or for a timer. */
 export function selectUndelivered(ignored: readonly Route[]): string {
   return `
-    select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
-      max(attempts) as attempts, max(last_error) as error
-    from hf.outbox
-    where ${isNoneOf(ignored)} and not (${IS_DELAYED_EVENT})
-    group by 1, 2 order by 1, 2`
+    select edge, dead, count(*)::int as messages, max(failures) as attempts, max(error) as error from (
+      select edge, headers, false as dead, 0 as failures, null as error from hf.outbox where due_at is null
+      union all
+      select name, headers, status in ('parked', 'failed'), failures, error from hf.waiting_event as event
+      where status not in ('scheduled', 'blocked') or status = 'blocked' and not exists (
+        select from hf.waiting_event where ${hasKeySql('event.name', 'event.ordering_key')} and seq < event.seq)) as undelivered
+    where ${isNoneOf('edge', ignored)} group by 1, 2 order by 1, 2`
 }
 
-function isNoneOf(routes: readonly Route[]): string {
+function isNoneOf(edgeColumn: string, routes: readonly Route[]): string {
   const names = routes.map(({ edge, event }) => `"${edge} ${event}"`)
-  return `concat(edge, ' ', headers ->> 'event') <> all('{${names.join(',')}}')`
+  return `concat(${edgeColumn}, ' ', headers ->> 'event') <> all('{${names.join(',')}}')`
 }

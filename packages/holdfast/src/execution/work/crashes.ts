@@ -9,21 +9,12 @@
  *   K4. An account's other items with the name wait up to a minute for a likely cause, and all stop while
  *       `PARKED_PER_ACCOUNT_MAX` are parked. So its crashes do not grow with its backlog.
  */
-
-/** The highest priority that an item can be enqueued with. */
-export const PRIORITY_MAX = 100
+import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL, PRIORITY_MAX } from '../../db/index.ts'
 
 /** After this many crashes in a row, an item waits for an operator. */
 export const CRASHES_PARKED = 6
 
-const CRASHES_SUSPECT = 2
 const PARKED_PER_ACCOUNT_MAX = 3
-
-/** An account's ready items start in ascending order of this (K2). */
-export const RANK_SQL: string = `(case when crashes > 0 then -${PRIORITY_MAX} - crashes else -priority end)`
-
-/** True for an item that has crashed although it ran as a suspect. */
-export const IS_LIKELY_CAUSE_SQL: string = `(crashes > ${CRASHES_SUSPECT} and expires_at is null)`
 
 /** The stored error of an item that crashes have parked. */
 export const PARKED_BY_CRASHES: string = `Its process stopped ${CRASHES_PARKED} times in a row while running it, and it needs an operator: its code may exhaust the memory or block the event loop. ${PARKED_PER_ACCOUNT_MAX} such items of one account stop its other items with this name`

@@ -5,8 +5,14 @@
  * No index orders a queue by age. The age is the highest among the heads of its first lanes, the
  * lanes whose turn is next, and its overdue timers and leases.
  */
-import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
-import { RANK_SQL } from './crashes.ts'
+import {
+  type Database,
+  isOwnedSql,
+  MAY_BE_STUCK_SQL,
+  queryWithRelaySettings,
+  RANK_SQL,
+  STUCK_AFTER_SQL,
+} from '../../db/index.ts'
 import type { QueueDefinition } from './kind.ts'
 import { SCOPE_SQL } from './limits.ts'
 
@@ -35,15 +41,9 @@ export const breakerThresholds = (queues: Queues): string =>
 export const cooldownEndSql = (table: string, thresholds: string): string =>
   `(select retry_at from hf.${table}_breaker where scope = ${SCOPE_SQL} and failures >= (${thresholds}::text::jsonb ->> name)::int)`
 
-const STUCK_AFTER = `interval '10 minutes'`
-const KEEPS_RETRYING = `setback_at - retrying_since >= ${STUCK_AFTER}`
-
-/** The condition of an index, which an item without a setback never enters. */
-export const MAY_BE_STUCK_SQL: string = `retrying_since is not null and expires_at is null and status <> 'parked' and (${KEEPS_RETRYING} or status = 'ready')`
-
-/** True if an item's setbacks span `STUCK_AFTER`, or began that long ago and a breaker holds it back. */
+/** True if an item's setbacks span `STUCK_AFTER_SQL`, or began that long ago and a breaker holds it back. */
 export const isStuckSql = (table: string, thresholds: string): string => `(${MAY_BE_STUCK_SQL} and
-  (${KEEPS_RETRYING} or retrying_since <= now() - ${STUCK_AFTER} and ${cooldownEndSql(table, thresholds)} is not null))`
+  (setback_at - retrying_since >= ${STUCK_AFTER_SQL} or retrying_since <= now() - ${STUCK_AFTER_SQL} and ${cooldownEndSql(table, thresholds)} is not null))`
 
 /** Lower than the `COUNT_MAX` of other measurements, because it applies to each name and status. */
 const ROWS_MAX = 1_000

@@ -1,7 +1,7 @@
 /**
  * Changes the status of an item.
  */
-import { atMs, type Database, inMs, queryByIndex } from '../../db/index.ts'
+import { atMs, type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
 
@@ -44,7 +44,7 @@ export type DueTime =
 export interface Release {
   /** `running` leaves a lease without an owner, whose expiry is not a crash. */
   readonly status: 'ready' | 'running' | 'scheduled' | 'parked' | 'failed' | 'canceled'
-  /** @defaultValue now */
+  /** @defaultValue now, or never for a parked item */
   readonly due?: DueTime
   /** An empty one clears the stored error. @defaultValue the stored error */
   readonly error?: string | undefined
@@ -52,6 +52,10 @@ export interface Release {
   readonly isFailure?: boolean
   /** Set if it counts toward `retry.maxDuration`: what has been used before `due`. */
   readonly retriedMs?: number
+  /** The crashes in a row, if the attempt has ended in one of another process. */
+  readonly crashes?: number
+  /** Moves the item to the lane of this key. @defaultValue its key */
+  readonly key?: string
 }
 
 const DUE_AT = `greatest(${atMs('$7')}, ${inMs('$8')})`
@@ -63,19 +67,36 @@ export async function release(
   lease: Lease,
   ending: Release,
 ): Promise<Outcome['status']> {
+  const statement = releaseStatement(table, lease, ending)
+  return (await queryByIndex<Outcome>(database, statement)).rows[0]?.status
+}
+
+/** Returns the statement of `release`. */
+export function releaseStatement(
+  table: string,
+  lease: Omit<Lease, 'bucket'>,
+  ending: Release,
+): Statement {
   const { name, tenant, id, owner, progress } = lease
-  const { status, due, error = null, isFailure = false, retriedMs = null } = ending
+  const {
+    status,
+    due,
+    error = null,
+    isFailure = false,
+    retriedMs = null,
+    crashes = null,
+    key = null,
+  } = ending
   // An item that is handed over precedes those that were enqueued while it ran. It has shown nothing about its crashes.
   const text = `
     update hf.${table} set progress = coalesce($5::text::jsonb, progress), error = nullif(coalesce($9, error), ''), failures = failures + $10::int,
-      ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) else ${DUE_AT} end`)},
-      crashes = case when $6 = 'ready' then crashes else 0 end,
+      ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) when $6 <> 'parked' or $14::boolean then ${DUE_AT} end`)},
+      crashes = coalesce($12::int, case when $6 = 'ready' then crashes else 0 end), key = coalesce($13::text, key),
       retrying_since = coalesce(retrying_since, case when $6 <> 'ready' then now() end),
       setback_at = case when $6 <> 'ready' then now() else setback_at end,
       retried_ms = coalesce($11::float8 + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)
     where name = $1 and tenant = $2 and id = $3 and owner = $4 returning status`
   const outcome = [status, due?.atMs ?? 0, due?.inMs ?? 0, error, Number(isFailure), retriedMs]
-  const params = [name, tenant, id, owner, progress, ...outcome]
-  return (await queryByIndex<Outcome>(database, { text, params, isPlannedOnce: true })).rows[0]
-    ?.status
+  const params = [name, tenant, id, owner, progress, ...outcome, crashes, key, due !== undefined]
+  return { text, params, isPlannedOnce: true }
 }

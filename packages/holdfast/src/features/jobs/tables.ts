@@ -1,8 +1,7 @@
 /**
  * The tables in which jobs are stored.
  */
-import { BUCKET_COLUMN, type Migration } from '../../db/index.ts'
-import { WORK_COLUMNS, workTablesSql } from '../../execution/work/index.ts'
+import { BUCKET_COLUMN, type Migration, WORK_COLUMNS, workTablesSql } from '../../db/index.ts'
 
 /** The SQLSTATE that `hf.assert_job_held` raises. */
 export const NOT_HELD_SQLSTATE = 'HF0J1'

@@ -49,7 +49,7 @@ export const kafkaFeature: Feature = {
   }),
 }
 
-/** Positions, inbox rows and parked messages belong to a topic's declared name, and a new name would not find them. */
+/** Positions, inbox rows and waiting messages belong to a topic's declared name, and a new name would not find them. */
 async function assertNotRenamed({ database, service }: ServiceContext): Promise<void> {
   const { rows } = await database.query<{ topic: string; event: string }>(
     'select topic, event from hf.kafka_topic where event is not null',
@@ -71,7 +71,7 @@ async function measureTopics(
   timeoutMs: number,
 ): Promise<readonly TopicSnapshot[]> {
   const edges = service.subscriptions
-    .filter(({ event }) => event.topic === undefined)
+    .filter(({ event, transport }) => event.topic === undefined && transport === 'broker')
     .map(({ event }) => `${event.contract}>${service.name}`)
   return (
     await database.query<TopicSnapshot>(MEASURE, [edges, listSharedTopics(service)], { timeoutMs })

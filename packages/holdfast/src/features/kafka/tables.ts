@@ -25,7 +25,6 @@ create table hf.kafka_position (
   next_offset      bigint not null,
   leader_epoch     int not null default -1,
   end_offset       bigint not null default 0,
-  attempts         int not null default 0,
   problem          text,
   is_lost          boolean not null default false,
   may_skip_to      bigint not null default -1,
@@ -34,10 +33,9 @@ create table hf.kafka_position (
 ) with (fillfactor = 50);
 comment on table  hf.kafka_position                  is 'Progress in each partition that the service consumes';
 comment on column hf.kafka_position.topic_id         is 'Kafka''s ID of the topic, which changes if the topic is created again';
-comment on column hf.kafka_position.next_offset      is 'Every message before this offset has been committed or parked';
+comment on column hf.kafka_position.next_offset      is 'Every message before this offset has been committed or is waiting';
 comment on column hf.kafka_position.leader_epoch     is 'Epoch of the last consumed message, by which Kafka detects a truncated log';
 comment on column hf.kafka_position.end_offset       is 'End of the partition when it was last measured';
-comment on column hf.kafka_position.attempts         is 'Number of attempts that were started at next_offset';
 comment on column hf.kafka_position.problem          is 'Why the partition is stopped, if it is';
 comment on column hf.kafka_position.is_lost          is 'True if the problem is that messages are missing';
 comment on column hf.kafka_position.may_skip_to      is 'Until the first move: the end of the partition when the subscription began. Retention may delete what precedes it';

@@ -91,8 +91,10 @@ create table hf.move_marker (
 comment on table hf.move_marker is 'A replicated counter. When a value reaches the target, so has every earlier commit';
 
 create table hf.move_outbox (like hf.outbox, primary key (bucket, edge, partition, seq));
+create table hf.move_waiting_event (like hf.waiting_event, primary key (bucket, name, id));
 create table hf.move_cancelable_event (like hf.cancelable_event, primary key (bucket, id));
 comment on table hf.move_outbox           is 'The rows of hf.outbox whose bucket is in a cut-over';
+comment on table hf.move_waiting_event    is 'The rows of hf.waiting_event whose bucket is in a cut-over';
 comment on table hf.move_cancelable_event is 'The rows of hf.cancelable_event whose bucket is in a cut-over';
 
 create table hf.move_key_binding (

@@ -13,7 +13,6 @@ import {
   type FailureCause,
   findOrphanedEvents,
   getDeadLetterDetails,
-  listBlockingEvents,
   listDeadLetterCauses,
   listDeadLetters,
   listDecisions,
@@ -44,7 +43,7 @@ import type { Parameters } from '../parameters.ts'
 
 /** The result of each operation. A change returns the number of events for each database. */
 export interface DeadLetterResults {
-  /** A cause appears once for each shard that has it. */
+  /** What a redrive would affect. A cause appears once for each shard that has it. */
   'deadLetters.causes': readonly FailureCause[]
   'deadLetters.list': {
     readonly causes: readonly FailureCause[]
@@ -69,7 +68,10 @@ const FILTER = ['edge', 'event', 'cause', 'code', 'id', 'account']
 
 /** The operations by name. */
 export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
-  'deadLetters.causes': read(FILTER, async (call) => collectCauses(call, listDeadLetterCauses)),
+  'deadLetters.causes': read(FILTER, async (call) => [
+    ...(await collectCauses(call, listDeadLetterCauses)),
+    ...(await collectCauses(call, listRetryCauses)),
+  ]),
   'deadLetters.list': read(FILTER, async (call) => {
     const filter = readFilter(call.parameters)
     const isFiltered = Object.values(filter).some((value) => value !== undefined)
@@ -104,22 +106,21 @@ export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
     return { orphaned: (await findOrphaned(call)).filter((each) => each.edge === edge), retired }
   }),
   'deadLetters.redrive': change([...FILTER, 'allEdges', 'forceExpired'], async (call) => {
-    const { parameters, system } = call
+    const { parameters } = call
     const filter = readFilter(parameters)
     // A forgotten parameter must not widen the change.
     const edge = parameters.flag('allEdges') ? filter.edge : parameters.text('edge')
     const forceExpired = parameters.flag('forceExpired') === true
-    const renewal = { blocking: listBlockingEvents(system), forceExpired }
     return decide(call, call.operator.reason ?? '', (database, decision) =>
-      redrive(database, { ...filter, edge }, decision, renewal),
+      redrive(database, { ...filter, edge }, decision, { forceExpired }),
     )
   }),
   // It discards only one event at a time, and needs a reason.
   'deadLetters.skip': change(['id', 'edge'], async (call) => {
-    const { parameters, system } = call
+    const { parameters } = call
     const letter = { id: parameters.text('id'), edge: parameters.optionalText('edge') }
     return decide(call, parameters.text('reason'), (database, decision) =>
-      skip(database, letter, decision, { blocking: listBlockingEvents(system) }),
+      skip(database, letter, decision),
     )
   }),
   'deadLetters.purge': change(['edge'], async (call) => {

@@ -72,6 +72,8 @@ export interface Config extends ReplicaConfig {
   readonly redisUrl: string | undefined
   /** The NATS servers of individual services, with their credentials, by service name. */
   readonly natsServersByService: ReadonlyMap<string, readonly string[]>
+  /** `HOLDFAST_BROKER_ACCEPT_DATA_LOSS`: allows a NATS or Redis server that can lose acknowledged events. */
+  readonly acceptsBrokerDataLoss: boolean
   /** The Redis URLs of individual services, with their credentials, by service name. */
   readonly redisUrlsByService: ReadonlyMap<string, string>
   readonly access: AccessMode
@@ -144,6 +146,7 @@ export function readConfig(environment: Environment, system: System): Config {
     services,
     role: readRole(environment['HOLDFAST_ROLE'] || 'all', local, problems),
     nats: readNats(environment, problems),
+    acceptsBrokerDataLoss: readDataLossConsent(environment, problems),
     kafka: readKafka(environment, system, problems),
     redisUrl: readRedisUrl(environment, problems),
     ...readServiceBrokerUrls(environment, system, problems),
@@ -387,6 +390,15 @@ function readServiceBrokerUrls(
 
 function splitList(text: string): readonly string[] {
   return text.split(',').map((each) => each.trim())
+}
+
+function readDataLossConsent(environment: Environment, problems: string[]): boolean {
+  const text = environment['HOLDFAST_BROKER_ACCEPT_DATA_LOSS'] || 'false'
+  if (text !== 'true' && text !== 'false')
+    problems.push(
+      `HOLDFAST_BROKER_ACCEPT_DATA_LOSS must be 'true' or 'false', not '${text.slice(0, 20)}'`,
+    )
+  return text === 'true'
 }
 
 function readAccessMode(environment: Environment, problems: string[]): AccessMode {

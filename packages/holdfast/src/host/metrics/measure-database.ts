@@ -7,15 +7,13 @@
  *       reaches `COUNT_MAX` is therefore a lower bound.
  *   M2. Only declared edges and events are reported, and all of them are, even without rows.
  */
-import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
+import { type Database, isOwnedSql, RANK_SQL, queryWithRelaySettings } from '../../db/index.ts'
 import type { Rows, Service, System } from '../../model/index.ts'
 import {
   heldParams,
   heldSql,
   IS_DELAYED,
-  IS_PASSED,
   IS_RECENT,
-  isInState,
   partitionsOf,
   watermarksOf,
 } from '../../execution/outbox/index.ts'
@@ -70,30 +68,27 @@ export async function measureDatabase(
   }
 }
 
-const SCAN = `select seq, headers ->> 'event' as event, due_at, created_at,
-    last_error is not null as has_failed
-  from hf.outbox where ${isOwnedSql()}`
+const SCAN = `select seq, headers ->> 'event' as event, greatest(created_at, due_at) as since from hf.outbox where ${isOwnedSql()}`
 
-// Delayed events can fill the first scan, so the newest, the due and the failed rows are read too.
-// An event's age is computed as the relay computes it (`execution/outbox/reader.ts`).
+const scanQueue = (status: string, order = 'wake_at'): string => `
+  (select name, headers ->> 'event', ${['parked', 'failed'].includes(status)}, enqueued_at from hf.waiting_event
+   where name = queue and status = '${status}' and ${isOwnedSql()} order by ${order} limit ${COUNT_MAX})`
+
+// Delayed events can fill the first scan, so the newest and the due rows are read too.
 const OUTBOX = `
   with route as (
     select * from unnest($1::text[], $2::text[], $3::float8[])
       with ordinality as route(edge, event, within_ms, ordinal)),
   waiting as materialized (
-    select held.edge, event, coalesce(due_at = 'infinity', false) as is_dead,
-      (extract(epoch from statement_timestamp() -
-        greatest(created_at, case when not has_failed then due_at end)) * 1000)::float8 as age_ms
-    from ${heldSql(4)}
-      cross join lateral (
+    select *, (extract(epoch from statement_timestamp() - since) * 1000)::float8 as age_ms from (
+      select held.edge collate "default", event, false as is_dead, since from ${heldSql(4)}, lateral (
         (${SCAN} and ${IS_RECENT} order by seq limit ${COUNT_MAX})
         union (${SCAN} and ${IS_RECENT} order by seq desc limit ${COUNT_MAX / 10})
-        union (${SCAN} and ${IS_PASSED})
-        union (${SCAN} and ${IS_DELAYED} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})
-        union (${SCAN} and ${isInState('redriven')} limit ${COUNT_MAX})
-        union (${SCAN} and ${isInState('dead')} limit ${COUNT_MAX})
-        union (${SCAN} and ${isInState('retry')} limit ${COUNT_MAX})) as found
-    where has_failed or due_at is null or due_at <= statement_timestamp())
+        union (${SCAN} and ${IS_DELAYED} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})) as found
+      where since <= statement_timestamp()
+      union all
+      select found.* from (select distinct edge from route) as edges(queue), lateral (${scanQueue('ready', `account, ${RANK_SQL}`)}
+        ${['scheduled', 'running', 'blocked', 'parked', 'failed'].map((each) => `union all ${scanQueue(each)}`).join('')}) as found) as pending)
   select route.edge, route.event,
     (count(*) filter (where not is_dead))::int as pending,
     greatest(max(age_ms) filter (where not is_dead), 0)::float8 as "lagMs",

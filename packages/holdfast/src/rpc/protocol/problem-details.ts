@@ -4,7 +4,8 @@
  *
  * Invariants:
  *   P1. A response never contains a stack trace, SQL, a statement parameter or the message of an
- *       unknown exception. Operators find these in the service's log by trace ID.
+ *       unknown exception. Operators find these in the service's log by trace ID. Only the
+ *       `results` of a delivery have the redacted message, because the sender stores the event.
  *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`. On a public
  *       route it also has the fields of a failure, with its name as the `code`.
  *   P3. Public clients receive no details of a dependency's response, such as its name or address.
@@ -80,12 +81,15 @@ export function problemReply(
   traceId?: string,
   {
     kind,
+    results,
     effect = error.effect,
     isSecret = false,
     isPublic = false,
     status = catalog[error.code].status,
   }: {
     readonly kind?: string | undefined
+    /** The result of each event of a delivery. */
+    readonly results?: readonly object[] | undefined
     readonly effect?: Effect
     /** True if the detail must be hidden from this caller, whatever the code. */
     readonly isSecret?: boolean
@@ -109,6 +113,7 @@ export function problemReply(
     effect,
     fix: isPublic && isHidden ? publicFix : fix,
     traceId,
+    results,
     ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
     ...(code === 'HF_UNAUTHENTICATED' ? { data: error.data } : {}),
   }

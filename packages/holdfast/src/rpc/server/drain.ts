@@ -44,6 +44,13 @@ export class DrainState {
     this.#inFlight += 1
   }
 
+  /** Counts work that an in-flight request leaves behind as another request. */
+  waitFor(work: Promise<unknown>): void {
+    const leave = (): void => this.leave()
+    this.#inFlight += 1
+    work.then(leave, leave)
+  }
+
   /** Records that a request has ended. */
   leave(): void {
     this.#inFlight -= 1

@@ -227,7 +227,9 @@ export function events({
     deadline: requestDeadline,
   }: RequestContext): Promise<Reply> => {
     drainState.recordDeadline(requestDeadline)
-    const response = await receive(serviceContext, request, dependencies, accessControl)
+    const response = await receive(serviceContext, request, dependencies, accessControl, (work) =>
+      drainState.waitFor(work),
+    )
     return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
   }
   return {

@@ -57,6 +57,8 @@ export type EventReceiver = (
   request: IncomingRequest,
   calls: CallFactory,
   accessControl: AccessControl,
+  /** Receives the handlers that continue after the response. */
+  onUnfinished: (work: Promise<void>) => void,
 ) => Promise<WireResponse>
 
 /** The state of one request. Each stage records what it has determined and what it must release. */

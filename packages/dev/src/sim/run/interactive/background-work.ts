@@ -9,7 +9,7 @@
  *       application's timeout.
  *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
  */
-import { SELECT_RETRY_TIMES, type System, type TelemetryEvent } from 'holdfast/internal'
+import type { System, TelemetryEvent } from 'holdfast/internal'
 import type { Cluster } from '../../cluster/cluster.ts'
 import { findUnfinishedWork } from '../../checks/invariants/liveness.ts'
 import { RunningJobs } from '../../features/jobs/running-jobs.ts'
@@ -151,14 +151,9 @@ export class BackgroundWork {
     }
     const stored = this.#timers.list().filter(isOnTime)
     const inMemory = scheduler.listEvents().filter(({ event }) => event.recurs === undefined)
-    const retries = [...cluster.servers.values()].flatMap((server) =>
-      server
-        .peekCommitted(SELECT_RETRY_TIMES)
-        .map(({ ms }) => ({ atUs: server.toSimulatedUs(Number(ms)) })),
-    )
     // Leaders lose their terms in a skip, and must be back when `advance` returns.
     const endUs = targetUs - findElectionUs(cluster.servers.values(), scheduler.nowUs)
-    const nextUs = [...stored, ...inMemory, ...retries]
+    const nextUs = [...stored, ...inMemory]
       .filter(({ atUs }) => atUs > scheduler.nowUs - BUSY_US_MAX)
       .reduce((earliest, { atUs }) => Math.min(earliest, atUs), endUs)
     return nextUs - LEAD_US

@@ -2,13 +2,7 @@
  * Reads when the work that is stored in the databases is due: delayed events, and the `dueWork` of
  * each feature. The liveness check, the skipping of idle time and the fault windows apply to all of it.
  */
-import {
-  delayedEventWork,
-  type DueWork,
-  type EventRoute,
-  FEATURES,
-  type System,
-} from 'holdfast/internal'
+import { eventWork, type DueWork, type EventRoute, FEATURES, type System } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { RunningJobs } from '../../features/jobs/running-jobs.ts'
 
@@ -52,10 +46,7 @@ export class DurableTimers {
     this.#jobs = jobs
     this.#servers = servers
     this.#system = system
-    this.#allSources = [
-      delayedEventWork(removed),
-      ...FEATURES.flatMap(({ dueWork }) => dueWork ?? []),
-    ]
+    this.#allSources = [eventWork(removed), ...FEATURES.flatMap(({ dueWork }) => dueWork ?? [])]
   }
 
   /** Returns the timers of all databases, earliest first. */

@@ -62,6 +62,7 @@ async function redactPage(
   await tx.frameworkQueryAll([
     { text: UPDATE_EVENTS, params: [...keyParams(key), ...columns, after, last] },
     { text: UPDATE_OUTBOX, params: [...columns, partition] },
+    { text: UPDATE_WAITING, params: columns },
     { text: UPDATE_SKIPPED, params: [changed.map((row) => row.id)] },
   ])
   return { changed, last }
@@ -91,13 +92,16 @@ const UPDATE_EVENTS = `
   from unnest($4::text[], $5::int[], $6::text[]) as r(id, payload_version, payload)
   where ${HAS_KEY} and e.version > $7 and e.version <= $8 and e.id = r.id`
 
-// The error of a failed delivery is replaced, because a consumer's message may quote the payload.
-const UPDATE_OUTBOX = `
-  update hf.outbox as o set payload = r.payload::jsonb,
-    headers = o.headers || jsonb_build_object('version', r.payload_version, 'bytes', octet_length(r.payload)),
-    last_error = substring(o.last_error from '^HF_[A-Z_]+|^') || ': the message was erased'
-  from unnest($1::text[], $2::int[], $3::text[]) as r(id, payload_version, payload)
-  where o.partition = $4 and o.id = r.id`
+const SET_PAYLOAD = `payload = r.payload::jsonb,
+  headers = o.headers || jsonb_build_object('version', r.payload_version, 'bytes', octet_length(r.payload))`
+const REDACTED = 'unnest($1::text[], $2::int[], $3::text[]) as r(id, payload_version, payload)'
+
+const UPDATE_OUTBOX = `update hf.outbox as o set ${SET_PAYLOAD} from ${REDACTED} where o.partition = $4 and o.id = r.id`
+
+// It follows the outbox, from which an event can move here meanwhile. The error is replaced, because it may quote the payload.
+const UPDATE_WAITING = `
+  update hf.waiting_event as o set ${SET_PAYLOAD}, error = substring(o.error from '^HF_[A-Z_]+|^') || ': the message was erased'
+  from ${REDACTED} where o.event_id = r.id`
 
 // The record of a skipped dead letter has its payload (`dead-letters.ts`). The responses of other
 // rows need not be JSON, and only CASE guarantees that they are not parsed.

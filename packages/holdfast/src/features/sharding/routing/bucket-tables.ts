@@ -23,6 +23,7 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'inbox',
   'outbox',
   'cancelable_event',
+  'waiting_event',
   'audit',
   ...BASE_FEATURES.flatMap((each) => each.bucketTables ?? []),
 ]
@@ -37,6 +38,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'move_cancelable_event',
   'move_key_binding',
   'move_outbox',
+  'move_waiting_event',
   'subscription',
   // These describe one database, and each shard keeps its own.
   'lease',
@@ -49,6 +51,9 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'restore',
   'shard_bucket',
   'shard_identity',
+  ...['account_turn', 'breaker', 'key_turn', 'rate', 'start'].map(
+    (each) => `waiting_event_${each}`,
+  ),
   // These describe the whole service.
   'move',
   'quota',

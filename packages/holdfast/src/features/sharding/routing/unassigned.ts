@@ -275,26 +275,40 @@ interface EventRow {
 }
 
 // Other rows have no order to keep, or are events of other services that wait for a retry here.
-const SELECT_EVENTS = `
+const SELECT_UNSENT = `
   select array[edge, partition::text, seq::text] as position, id, payload, headers from hf.outbox
   where ${IS_UNASSIGNED} and starts_with(edge, $1 || '>') and (key <> '' or headers ? 'cancelable')
     and (edge, partition, seq) > ($2, $3::smallint, $4::bigint)
   order by edge, partition, seq limit ${PAGE_ROWS}`
 
+const SELECT_WAITING = `
+  select array[name, tenant, id::text] as position, event_id as id, payload, headers from hf.waiting_event
+  where ${IS_UNASSIGNED} and starts_with(name, $1 || '>') and ordering_key <> '' and (name, tenant, id) > ($2, $3, $4::uuid)
+  order by name, tenant, waiting_event.id limit ${PAGE_ROWS}`
+
 const ASSIGN_EVENTS = `
   with given as (select * from unnest($1::text[], $2::int[]) as given(id, bucket)),
   cancelable as (update hf.cancelable_event as event set bucket = given.bucket from given
-    where event.id = given.id)
+    where event.id = given.id),
+  waiting as (update hf.waiting_event as event set bucket = given.bucket from given
+    where event.event_id = given.id and event.${IS_UNASSIGNED})
   update hf.outbox set bucket = given.bucket from given
   where outbox.id = given.id and outbox.${IS_UNASSIGNED}`
 
-async function assignEvents({ service, database }: Source, mode: AssignMode): Promise<void> {
-  for (let after: readonly string[] = ['', '0', '0']; ;) {
-    const { rows } = await database.query<EventRow>(
-      SELECT_EVENTS,
-      [service.name, ...after],
-      TIMEOUT,
-    )
+/** Events move from the outbox to the queue meanwhile, so the queue comes last. */
+async function assignEvents(source: Source, mode: AssignMode): Promise<void> {
+  await assignEventPages(source, mode, SELECT_UNSENT, ['', '0', '0'])
+  await assignEventPages(source, mode, SELECT_WAITING, ['', '', '0'.repeat(32)])
+}
+
+async function assignEventPages(
+  { service, database }: Source,
+  mode: AssignMode,
+  select: string,
+  start: readonly string[],
+): Promise<void> {
+  for (let after = start; ;) {
+    const { rows } = await database.query<EventRow>(select, [service.name, ...after], TIMEOUT)
     const last = rows.at(-1)
     if (last === undefined) return
     const buckets = await Promise.all(rows.map((row) => bucketOfEvent(service, row)))

@@ -1,5 +1,5 @@
 /**
- * Notifies the relays of other processes about new outbox rows, using a debounced PostgreSQL
+ * Notifies other processes about new outbox rows or waiting events, using a debounced PostgreSQL
  * NOTIFY.
  *
  * A commit wakes only the relay of its own process. If another process holds the partition's lease,
@@ -13,7 +13,6 @@
  *   H2. A lost notification only delays delivery by one poll interval.
  */
 import type { Database } from '../../db/index.ts'
-import { OUTBOX_CHANNEL } from '../../execution/outbox/index.ts'
 import type { Timers } from '../../base/world/index.ts'
 
 /**
@@ -21,14 +20,17 @@ import type { Timers } from '../../base/world/index.ts'
  */
 const DEBOUNCE_MS = 20
 
-/** Sends and receives the notifications for one service's outbox. */
+/** Sends and receives the notifications on one channel. */
 export class Notifier {
   readonly #database: Database
   readonly #timers: Timers
+  readonly #channel: string
   #cancel: (() => void) | undefined
+  #isStopped = false
   #unlisten: (() => void) | undefined
 
-  constructor(database: Database, timers: Timers) {
+  constructor(database: Database, timers: Timers, channel: string) {
+    this.#channel = channel
     this.#database = database
     this.#timers = timers
   }
@@ -38,26 +40,24 @@ export class Notifier {
    * called.
    */
   listen(onNotification: () => void): void {
-    this.#unlisten = this.#database.listen?.(OUTBOX_CHANNEL, onNotification)
+    this.#unlisten = this.#database.listen?.(this.#channel, onNotification)
   }
 
   /** Schedules a notification to the other processes. */
   notify(): void {
-    if (this.#unlisten === undefined) return
+    if (this.#isStopped || this.#database.listen === undefined) return
     this.#cancel ??= this.#timers.after(DEBOUNCE_MS, () => {
       this.#cancel = undefined
       // The error is ignored because the relay's own polls will encounter and report any database
       // failure.
-      this.#database.query(NOTIFY).catch(() => undefined)
+      this.#database.query(`select pg_notify('${this.#channel}', '')`).catch(() => undefined)
     })
   }
 
   /** Cancels a pending notification and stops listening. */
   stop(): void {
+    this.#isStopped = true
     this.#cancel?.()
     this.#unlisten?.()
-    this.#unlisten = undefined
   }
 }
-
-const NOTIFY = `select pg_notify('${OUTBOX_CHANNEL}', '')`

@@ -8,7 +8,7 @@
  */
 import { Deadline } from '../../base/time/index.ts'
 import type { Clock, Random } from '../../base/world/index.ts'
-import { delayMs } from './retry-policy.ts'
+import { delayMs } from './failures.ts'
 
 /** The backoff state for the consumer of one edge. */
 export class ConsumerBackoff {

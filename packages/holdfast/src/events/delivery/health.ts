@@ -12,7 +12,7 @@
  */
 import { catalog, isHoldfastError } from '../../base/errors/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import { formatFailure } from './retry-policy.ts'
+import { formatFailure, isDatabaseDown } from './failures.ts'
 
 const FAILURES_MIN = 3
 const SPAN_MS_MIN = 5_000
@@ -75,6 +75,7 @@ export class FailureStreaks {
       for (const each of activities) this.recordSuccess(each)
       return result
     } catch (error) {
+      // The readiness probe detects that itself, and recovers as soon as the database is back.
       if (!isDatabaseDown(error)) for (const each of activities) this.recordFailure(each, error)
       throw error
     }
@@ -91,15 +92,6 @@ export class FailureStreaks {
   #isRecent({ lastMs }: Streak): boolean {
     return this.#clock.monotonicMs() - lastMs < EXPIRY_MS
   }
-}
-
-/**
- * These errors are not tracked here. The readiness probe detects them itself, and recovers as soon
- * as the database is back.
- */
-function isDatabaseDown(error: unknown): boolean {
-  const codes = ['HF_DB_UNREACHABLE', 'HF_DB_READ_ONLY', 'HF_DB_NO_QUORUM'] as const
-  return codes.some((code) => isHoldfastError(error, code))
 }
 
 /**

@@ -1,11 +1,27 @@
 /**
- * The columns and tables that each kind of work has.
+ * The columns and tables that each kind of work has (`execution/work`).
  *
  * They are part of the kinds' first migrations, so once those are released, a change needs new ones.
  */
-import { BUCKET_COLUMN } from '../../db/index.ts'
-import { IS_LIKELY_CAUSE_SQL, RANK_SQL } from './crashes.ts'
-import { MAY_BE_STUCK_SQL } from './measure.ts'
+import { BUCKET_COLUMN } from './buckets.ts'
+
+/** The highest priority that an item can be enqueued with. */
+export const PRIORITY_MAX = 100
+
+/** After this many crashes in a row, an item is a suspect. */
+export const CRASHES_SUSPECT = 2
+
+/** An account's ready items start in ascending order of this. */
+export const RANK_SQL: string = `(case when crashes > 0 then -${PRIORITY_MAX} - crashes else -priority end)`
+
+/** True for an item that has crashed although it ran as a suspect. */
+export const IS_LIKELY_CAUSE_SQL: string = `(crashes > ${CRASHES_SUSPECT} and expires_at is null)`
+
+/** An item is stuck after retries of this length. */
+export const STUCK_AFTER_SQL = `interval '10 minutes'`
+
+/** The condition of an index, which an item without a setback never enters. */
+export const MAY_BE_STUCK_SQL: string = `retrying_since is not null and expires_at is null and status <> 'parked' and (setback_at - retrying_since >= ${STUCK_AFTER_SQL} or status = 'ready')`
 
 /** The columns by which the queue schedules an item. */
 export const WORK_COLUMNS: string = `
@@ -44,7 +60,7 @@ const TURN_COLUMNS = `
   name    text collate "C" not null,
   account text collate "C" not null`
 
-/** Returns the statement that gives the ready items among `items` a turn (T1 in `turns.ts`). */
+/** Returns the statement that gives the ready items among `items` a turn (T1 in `execution/work/turns.ts`). */
 const addTurnsSql = (table: string, items: string): string => `
   with added as (
     insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)

@@ -30,7 +30,7 @@ function setUp(): {
     for (const run of due.splice(0)) run()
   }
   return {
-    notifier: new Notifier(database, { after }),
+    notifier: new Notifier(database, { after }, 'hf.outbox'),
     notifications: () => notifications,
     runTimers,
   }

@@ -1,0 +1,191 @@
+/**
+ * Passes the events that arrive from a broker to the service's inbox. It is their sender, as the relay is
+ * without a broker: each gets one attempt in order, and then waits on the work queue in this service's database.
+ *
+ * Invariants:
+ *   I1. `deliver` resolves only when each event has been committed or is waiting.
+ *   I2. A message that may have been in flight at a crash goes to the queue, which counts crashes.
+ *   I3. No event is added once `backlog.maxEvents` of the edge are waiting. The broker then keeps it.
+ *   I4. The queue determines the producer. A message with an event of another edge or producer is
+ *       forged, and is discarded.
+ */
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { parseDateMs } from '../../base/world/index.ts'
+import { decodePrincipal } from '../../execution/auth/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import {
+  buildSizeHeader,
+  countWaiting,
+  enqueueReceived,
+  findWaiting,
+  type StoredEvent,
+} from '../../execution/outbox/index.ts'
+import { DELIVERY_MS_MAX } from '../../model/index.ts'
+import { accountNameOf, reportError } from '../../telemetry/index.ts'
+import { findTopicPrincipal } from '../consumer/topic-principal.ts'
+import { EdgeSender } from '../delivery/edge-sender.ts'
+import { EventQueue } from '../delivery/event-queue.ts'
+import { attemptInOrder } from '../delivery/first-attempt.ts'
+import {
+  BATCH_MEDIA_TYPE,
+  type Envelope,
+  readEnvelope,
+  readEnvelopes,
+} from '../envelope/envelope.ts'
+import type { Broker } from './broker.ts'
+import type { Arrival, Deliver } from './queues.ts'
+
+/** An event from a broker. */
+export interface ReceivedEvent extends StoredEvent {
+  readonly envelope: Envelope
+}
+
+/** The receiving side of one service. */
+export class BrokerReader {
+  readonly #queue: EventQueue
+  readonly #context: ServiceContext
+  readonly #senders: ReadonlyMap<string, EdgeSender>
+  /** For each edge, how many events may be added before they are counted again. */
+  readonly #room = new Map<string, number>()
+
+  /** `inbox` delivers to this service. */
+  constructor(context: ServiceContext, inbox: Broker) {
+    const { service, system } = context
+    const senders = system.eventEdges
+      .filter(({ source, target }) => target === service.name && source !== target)
+      .map((edge) => new EdgeSender(context, inbox, edge))
+    this.#context = context
+    this.#senders = new Map(senders.map((each) => [each.edge.name, each]))
+    this.#queue = new EventQueue(context, senders)
+  }
+
+  /** Starts delivering the waiting events. */
+  start(): void {
+    if (this.#senders.size > 0) this.#queue.start()
+  }
+
+  /** Resolves when the waiting events in flight have ended. */
+  stop(): Promise<void> {
+    return this.#queue.stop()
+  }
+
+  readonly deliver: Deliver = async (edge, { messages, mayHaveCrashed, isOneAtATime }) => {
+    const { database, world } = this.#context
+    const sender = this.#senders.get(edge)
+    assert(sender !== undefined, `${edge} must be an incoming edge`)
+    const events = messages.flatMap((each) => decodeMessage(this.#context, edge, each))
+    if (events.length === 0) return
+    const blocked = await findWaiting(database, edge, events)
+    const isLate = this.#queue.findLate(edge)
+    // Such a broker's backlog would otherwise be handled by one request per partition.
+    const takesTurn = (event: ReceivedEvent): boolean =>
+      (isOneAtATime || event.headers.account !== undefined) && isLate(event)
+    const attempt = await attemptInOrder(sender, events, {
+      clock: world.clock,
+      mustWait: (event) => mayHaveCrashed || blocked.has(event) || takesTurn(event),
+      shouldContinue: () => true,
+    })
+    const done = new Set(attempt.done)
+    const waiting = events.filter((each) => !done.has(each))
+    if (waiting.length === 0) return
+    await this.#reserve(sender, waiting.length)
+    await enqueueReceived(
+      database,
+      edge,
+      await withAccounts(this.#context, waiting),
+      attempt.endings,
+    )
+    this.#queue.announce(edge)
+  }
+
+  /** Each instance uses a tenth of the room between two counts, so counting gets rarer as the limit gets higher. */
+  async #reserve({ edge: { name: edge, source } }: EdgeSender, count: number): Promise<void> {
+    const { database, service } = this.#context
+    let room = this.#room.get(edge) ?? 0
+    if (room <= 0) {
+      const events = service.subscriptions.filter(({ event }) => event.contract === source)
+      const max = Math.max(...events.map(({ event }) => event.backlog.eventsMax))
+      room = (max - (await countWaiting(database, edge, max))) / 10
+      if (room <= 0)
+        throw new HoldfastError('HF_OUTBOX_FULL', {
+          edge,
+          detail: `${max} events are waiting, which is the limit, so the others stay in the broker`,
+          fix: 'Run `holdfast dead-letters list` to see what they wait for.',
+          retryAfterMs: 10_000,
+        })
+    }
+    this.#room.set(edge, room - count)
+  }
+}
+
+/** Decodes the events in a message. An invalid message is reported and treated as empty. */
+export function decodeMessage(
+  context: Pick<ServiceContext, 'world' | 'service' | 'onTelemetry'>,
+  edge: string,
+  { type, body }: Arrival['messages'][number],
+): readonly ReceivedEvent[] {
+  try {
+    const envelopes = type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
+    assertBelongTo(edge, envelopes)
+    return envelopes.map((each) => toReceivedEvent(each, context.world.clock.wallMs()))
+  } catch (error) {
+    reportError(context, 'broker consumer', error)
+    return []
+  }
+}
+
+function toReceivedEvent(envelope: Envelope, wallMs: number): ReceivedEvent {
+  const { id, key, payload, ageFrom, edge: _, ...attributes } = envelope
+  const json = JSON.stringify(payload)
+  const account = accountNameOf(
+    attributes.principal === undefined ? undefined : decodePrincipal(attributes.principal),
+  )
+  const size = buildSizeHeader(json)
+  const headers = {
+    ...attributes,
+    ...(ageFrom === undefined ? {} : { since: ageFrom }),
+    ...(typeof account === 'string' ? { account } : {}),
+    ...size,
+  }
+  const ageMs = Math.max(0, wallMs - (parseDateMs(envelope.time) ?? wallMs))
+  return {
+    envelope,
+    id,
+    key,
+    payload,
+    headers,
+    bytes: size.bytes ?? Buffer.byteLength(json),
+    ageMs,
+  }
+}
+
+/** Returns the events as they are stored. The account of a topic's message has to be derived, which can take a query. */
+export async function withAccounts(
+  context: ServiceContext,
+  events: readonly ReceivedEvent[],
+): Promise<readonly StoredEvent[]> {
+  const deadline = Deadline.in(context.world.clock, DELIVERY_MS_MAX)
+  const stored: StoredEvent[] = []
+  for (const { envelope, ...event } of events) {
+    const account = accountNameOf(
+      await findTopicPrincipal({ serviceContext: context, deadline }, envelope),
+    )
+    stored.push(
+      account === undefined ? event : { ...event, headers: { ...event.headers, account } },
+    )
+  }
+  return stored
+}
+
+/** @throws HF_CALLER_DENIED (effect none) if an event does not belong in the edge's queue (I4). */
+function assertBelongTo(edge: string, envelopes: readonly Envelope[]): void {
+  const eventPrefix = `${edge.slice(0, edge.indexOf('>'))}.`
+  const forged = envelopes.find((each) => each.edge !== edge || !each.event.startsWith(eventPrefix))
+  if (forged === undefined) return
+  throw new HoldfastError('HF_CALLER_DENIED', {
+    edge,
+    detail: `a message in the queue of ${edge} was discarded, because it claims to be ${forged.event} over ${forged.edge}`,
+    fix: "Find out who published it, and check the broker's permissions.",
+  })
+}

@@ -1,0 +1,169 @@
+/**
+ * Collects what has happened to each event of a delivery, and builds the response.
+ *
+ * Invariants:
+ *   R1. The response is 204 only if every event has been committed. Any other has an error status, so a
+ *       sender that ignores `results` sends all events again.
+ *   R2. No event starts after the response, or behind an unfinished one with its key.
+ *   R3. A producer that is not part of the system learns only the class of an error, and not its message.
+ */
+import { catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { WireResponse } from '../../base/world/index.ts'
+import { findDatabaseError } from '../../db/index.ts'
+import { describeError } from '../../execution/background/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { isThirdParty } from '../../model/index.ts'
+import { isOverridden } from '../../policy/index.ts'
+import { isOperatorOnly, problemReply } from '../../rpc/index.ts'
+import { type OperationContext, reportError, runInContext } from '../../telemetry/index.ts'
+import { isDatabaseDown, isWaiting } from '../delivery/failures.ts'
+import type { Envelope } from '../envelope/envelope.ts'
+import type { WireResult } from '../envelope/results.ts'
+
+/** The response header that tells the sender that the delivery was a duplicate. */
+const DUPLICATE = 'holdfast-duplicate'
+
+/** Where an error is reported. */
+export type ErrorContext = OperationContext & { readonly operation: string }
+
+interface Failure {
+  readonly error: HoldfastError
+  readonly traceId: string
+}
+
+const STILL_RUNNING = {
+  code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
+  detail: 'its handler is still running',
+}
+
+/** The results of one delivery. Events are identified by the envelopes that were sent. */
+export class DeliveryResults {
+  readonly #serviceContext: ServiceContext
+  readonly #states = new Map<Envelope, 'running' | 'done' | 'duplicate' | Failure | undefined>()
+  readonly #stoppedKeys = new Set<string>()
+  #outage: Failure | undefined
+  #isAnswered = false
+
+  constructor(serviceContext: ServiceContext) {
+    this.#serviceContext = serviceContext
+  }
+
+  /** True once no further event may start. */
+  get isClosed(): boolean {
+    return this.#isAnswered || this.#outage !== undefined
+  }
+
+  /** True if the event may start (R2). */
+  mayStart({ key }: Envelope): boolean {
+    return !this.isClosed && !this.#stoppedKeys.has(key)
+  }
+
+  /** `undefined` means that the event has not been tried. */
+  record(sent: Envelope, state: 'running' | 'done' | 'duplicate' | undefined): void {
+    this.#states.set(sent, state)
+  }
+
+  /** Keeps the events with this one's key from starting. */
+  stopKey({ key }: Envelope): void {
+    if (key !== '') this.#stoppedKeys.add(key)
+  }
+
+  /** Records and reports an error. It does not stop the key. */
+  fail(sent: Envelope, thrown: unknown, context: ErrorContext): void {
+    const failure = report(this.#serviceContext, thrown, context)
+    this.#states.set(sent, failure)
+    // With shards, the databases of other events may work.
+    if (isDatabaseDown(failure.error) && this.#serviceContext.shards === undefined)
+      this.#outage ??= failure
+  }
+
+  /** Returns the response, with the results as they are now. */
+  respond(events: readonly Envelope[], traceId: string): WireResponse {
+    this.#isAnswered = true
+    const states = events.map((each) => this.#states.get(each))
+    if (states.every((each) => each === 'done' || each === 'duplicate')) {
+      const headers = states.includes('done') ? {} : { [DUPLICATE]: 'true' }
+      return { status: 204, headers, body: new Uint8Array() }
+    }
+    if (this.#outage !== undefined) return toResponse(this.#outage)
+    const first = states.find((each) => typeof each === 'object') ?? {
+      error: new HoldfastError('HF_EVENT_UNACKNOWLEDGED', {
+        detail: 'some events have not finished',
+      }),
+      traceId,
+    }
+    return toResponse(
+      first,
+      events.map((each) => this.#describe(each)),
+    )
+  }
+
+  #describe(sent: Envelope): WireResult {
+    const { id, edge } = sent
+    const state = this.#states.get(sent)
+    if (state === undefined) return { id, result: 'later' }
+    if (state === 'running') return { id, result: 'later', ...STILL_RUNNING }
+    if (typeof state === 'string') return { id, result: 'done' }
+    const { error, traceId } = state
+    const { code, cause, retryAfterMs } = error
+    const { system, service } = this.#serviceContext
+    const source = edge.slice(0, edge.indexOf('>'))
+    // The messages of another program's topic are sent by this service.
+    const isTopic = service.subscriptions.some(
+      ({ event }) => event.topic && `${event.contract}.${event.name}` === sent.event,
+    )
+    const isTrusted = isTopic || !isThirdParty(system, source)
+    const isOwn = code === 'HF_HANDLER_FAILED' && cause !== undefined && isTrusted
+    const reason = isOwn ? describeError(cause) : kindOf(error)
+    const detail = isOperatorOnly(code)
+      ? `${reason === undefined ? '' : `${reason}; `}see the service log for details, under trace ${traceId}`
+      : error.detail
+    return { id, result: isWaiting(error) ? 'later' : 'failed', code, detail, retryAfterMs }
+  }
+}
+
+/** Builds the response to a request that has failed as a whole, and reports its error. */
+export function rejectDelivery(
+  serviceContext: ServiceContext,
+  thrown: unknown,
+  context: ErrorContext,
+): WireResponse {
+  return toResponse(report(serviceContext, thrown, context))
+}
+
+/** Returns the error with which anything that a handler has thrown is reported. */
+export function toFailure(error: unknown): HoldfastError {
+  return isHoldfastError(error) ? error : (findDatabaseError(error) ?? createHandlerError(error))
+}
+
+/** Wraps what the application's code has thrown. */
+export function createHandlerError(cause: unknown): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: cause instanceof Error ? cause.name : `it threw a ${typeof cause}`,
+    cause,
+  })
+}
+
+/** Server errors are reported to telemetry. */
+function report(serviceContext: ServiceContext, thrown: unknown, context: ErrorContext): Failure {
+  const error = toFailure(thrown)
+  const { traceId } = context.trace
+  if (catalog[error.code].status >= 500 && !isOverridden(error))
+    runInContext(context, () =>
+      reportError(serviceContext, context.operation, thrown, { code: error.code, traceId }),
+    )
+  return { error, traceId }
+}
+
+function toResponse({ error, traceId }: Failure, results?: readonly WireResult[]): WireResponse {
+  const { status, headers, body } = problemReply(error, traceId, { kind: kindOf(error), results })
+  return { status, headers, body }
+}
+
+/** Returns the class name of the thrown error, or the SQLSTATE, so that an operator can tell causes apart. */
+function kindOf({ code, detail, data }: HoldfastError): string | undefined {
+  const sqlState: unknown = Reflect.get(Object(data), 'sqlState')
+  const kind = code === 'HF_HANDLER_FAILED' ? detail : sqlState
+  // Only a plain identifier is sent. Any other text could contain private data.
+  return typeof kind === 'string' && /^\w{1,64}$/.test(kind) ? kind : undefined
+}

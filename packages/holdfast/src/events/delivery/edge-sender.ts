@@ -1,0 +1,339 @@
+/**
+ * Sends the events of one edge, and decides what follows from each answer. First attempts and the work
+ * queue share it, and with it what is known about the consumer.
+ *
+ * Invariants:
+ *   V1. An outage of the whole consumer pauses the edge, and changes nothing about an event.
+ *   V2. An error counts against an event only if the consumer has named it, or it was alone in its request.
+ *   V3. A timeout or a lost connection counts only if the consumer has passed a health probe just before.
+ *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
+ */
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { adjustBacklog, type Ending, type StoredEvent } from '../../execution/outbox/index.ts'
+import {
+  afterError,
+  CRASHES_PARKED,
+  PARKED_BY_CRASHES,
+  type Release,
+} from '../../execution/work/index.ts'
+import {
+  DELIVERY_MS_MAX,
+  type EventEdge,
+  RETRY_DEFAULT,
+  type Subscription,
+  type System,
+} from '../../model/index.ts'
+import type { Broker } from '../broker/broker.ts'
+import { inEventContext } from '../envelope/event-context.ts'
+import type { Message } from '../envelope/message.ts'
+import { type EventResult, PartialDeliveryError } from '../envelope/results.ts'
+import { ConsumerBackoff } from './consumer-backoff.ts'
+import {
+  AMBIGUOUS_CODES,
+  BACKOFF_MS_MAX,
+  formatFailure,
+  isAmbiguous,
+  isOutage,
+  isPermanent,
+  isWaiting,
+} from './failures.ts'
+import { FailureStreaks, type RelayProblem } from './health.ts'
+
+/** The most payload bytes in a batch. With all attributes, it stays below the consumer's limit of 1 MiB. */
+export const BATCH_BYTES_MAX = 262_144
+
+/** The default depends on the consumer's pool, which the producer does not know. */
+const ASSUMED_CONCURRENCY = 8
+
+/** What the queue has stored about the earlier attempts of an event. */
+export interface History {
+  readonly failures: number
+  readonly crashes: number
+  readonly error: string | null
+  readonly retryingMs: number | null
+  readonly retriedMs: number
+}
+
+const UNTRIED: History = { failures: 0, crashes: 0, error: null, retryingMs: 0, retriedMs: 0 }
+
+/** The outcome of a request. The events in neither list were not tried. */
+export interface Sent<Event> {
+  readonly done: readonly Event[]
+  readonly endings: readonly Ending[]
+  /** True if the request has met an outage (V1). */
+  readonly isOutage: boolean
+}
+
+/** `unknown` is an error that may be another event's, or that of an outage. */
+type Answer = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly error: unknown }
+
+/** Sends the events of one edge through one broker. */
+export class EdgeSender {
+  readonly edge: EventEdge
+  readonly backoff: ConsumerBackoff
+  /** True if a broker acknowledges the events, and not their consumer. */
+  readonly isPublishing: boolean
+  /** The number of handlers that one instance of the consumer is expected to run at once. */
+  readonly concurrency: number
+  readonly #context: ServiceContext
+  readonly #broker: Broker
+  readonly #subscriptions: ReadonlyMap<string, Subscription>
+  readonly #sendsPrincipal: boolean
+  readonly #outages: FailureStreaks
+  readonly #isAbandoned: (event: string) => boolean
+  #probe: Promise<boolean> | undefined
+
+  /** `isAbandoned` is true for an event type whose subscription no running instance declares. */
+  constructor(
+    context: ServiceContext,
+    broker: Broker,
+    edge: EventEdge,
+    isAbandoned: (event: string) => boolean = () => false,
+  ) {
+    const { system, service, world } = context
+    const declared = (
+      system.services.find(({ name }) => name === edge.target)?.subscriptions ?? []
+    ).filter(({ event }) => event.contract === edge.source)
+    this.edge = edge
+    this.backoff = new ConsumerBackoff(world.clock, world.random)
+    this.isPublishing =
+      edge.topic !== undefined || (broker.receiver !== undefined && edge.target !== service.name)
+    const limits = declared.map((each) => each.concurrency ?? ASSUMED_CONCURRENCY)
+    this.concurrency = limits.length === 0 ? ASSUMED_CONCURRENCY : Math.max(...limits)
+    this.#context = context
+    this.#broker = broker
+    this.#subscriptions = new Map(
+      declared.map((each) => [`${edge.source}.${each.event.name}`, each]),
+    )
+    this.#sendsPrincipal = acceptsPrincipal(system, edge)
+    this.#outages = new FailureStreaks(world.clock)
+    this.#isAbandoned = isAbandoned
+  }
+
+  /** The number of instances that are known to receive this edge's requests. */
+  get instances(): number {
+    return this.#broker.countInstances?.(this.edge.target) ?? 1
+  }
+
+  /** True if an event cannot be part of a batch. No inbox row protects a prepare phase that outlasts the answer. */
+  needsOwnRequest({ headers }: StoredEvent): boolean {
+    if (this.#broker.deliverAll === undefined) return true
+    if (this.#broker.receiver === undefined && this.edge.contentMode === 'binary') return true
+    return (
+      !this.isPublishing && this.#subscriptions.get(headers.event)?.handler.prepare !== undefined
+    )
+  }
+
+  /** Reports the consumer or broker if it has been unreachable for some time. */
+  problems(): readonly RelayProblem[] {
+    return this.#outages.problems()
+  }
+
+  /** Sends untried events, which are answered within a second. It never rejects. */
+  sendBatch<Event extends StoredEvent>(events: readonly Event[]): Promise<Sent<Event>> {
+    const messages = events.map((each) => this.#toMessage(each, UNTRIED))
+    return this.#send(events, UNTRIED, false, async () =>
+      this.#broker.deliverAll?.(this.edge.target, messages, DELIVERY_MS_MAX),
+    )
+  }
+
+  /** Sends one event, which has the whole timeout. It never rejects. */
+  sendAlone<Event extends StoredEvent>(event: Event, history: History): Promise<Sent<Event>> {
+    const { target, name } = this.edge
+    const probe = this.#broker.probe?.bind(this.#broker)
+    const isProbed =
+      history.crashes > 0 || AMBIGUOUS_CODES.some((code) => history.error?.startsWith(code))
+    return this.#send([event], history, isProbed, async () => {
+      if (isProbed && probe !== undefined) {
+        this.#probe ??= probe(target).finally(() => (this.#probe = undefined))
+        const detail = `${target} has failed its health probe`
+        if (!(await this.#probe))
+          throw new HoldfastError('HF_EVENT_UNACKNOWLEDGED', { edge: name, detail })
+      }
+      await this.#broker.deliver(target, this.#toMessage(event, history), DELIVERY_MS_MAX)
+    })
+  }
+
+  async #send<Event extends StoredEvent>(
+    events: readonly Event[],
+    history: History,
+    isProbed: boolean,
+    deliver: () => Promise<void>,
+  ): Promise<Sent<Event>> {
+    const { clock } = this.#context.world
+    const startedMs = clock.monotonicMs()
+    let answerOf: (event: Event) => Answer | undefined = () => ({ kind: 'done' })
+    try {
+      await deliver()
+      this.#recordContact()
+    } catch (error) {
+      const results = error instanceof PartialDeliveryError ? error.results : undefined
+      // A bare 429 or 503 may be about the whole consumer, or about one event.
+      const isRejected = isHoldfastError(error, 'HF_CALL_REJECTED')
+      if (results === undefined && (isOutage(error) || isRejected)) {
+        this.backoff.recordFailure(error)
+        this.#outages.recordFailure(this.edge.name, error)
+      } else this.#recordContact()
+      if (results === undefined && isOutage(error)) {
+        if (events[0] !== undefined)
+          this.#reportFailure(
+            events[0],
+            history.failures,
+            this.backoff.remainingMs(),
+            formatFailure(error),
+          )
+        return { done: [], endings: [], isOutage: true }
+      }
+      answerOf = ({ id }) => {
+        const answer = results
+          ? results.get(id)
+          : toAnswer(error, events.length === 1 || isRejected)
+        if (answer?.kind !== 'failed' || !isAmbiguous(answer.error)) return answer
+        if (!isProbed && this.#broker.probe !== undefined) return { ...answer, kind: 'unknown' }
+        return answer.error.code === 'HF_CONNECTION_LOST' ? { ...answer, kind: 'crashed' } : answer
+      }
+    }
+    return this.#record(events, answerOf, history, clock.monotonicMs() - startedMs)
+  }
+
+  #recordContact(): void {
+    this.backoff.reset()
+    this.#outages.recordSuccess(this.edge.name)
+  }
+
+  #record<Event extends StoredEvent>(
+    events: readonly Event[],
+    answerOf: (event: Event) => Answer | undefined,
+    history: History,
+    durationMs: number,
+  ): Sent<Event> {
+    const done: Event[] = []
+    const endings: Ending[] = []
+    const stoppedKeys = new Set<string>()
+    for (const event of events) {
+      if (stoppedKeys.has(event.key)) continue
+      const answer = answerOf(event)
+      if (answer?.kind === 'done') {
+        done.push(event)
+        this.#reportDelivered(event, history, durationMs)
+        continue
+      }
+      if (event.key !== '') stoppedKeys.add(event.key)
+      if (answer !== undefined)
+        endings.push(
+          this.end(event, answer, { ...history, retriedMs: history.retriedMs + durationMs }),
+        )
+    }
+    adjustBacklog(this.#context.database, this.edge.name, -done.length)
+    return { done, endings, isOutage: false }
+  }
+
+  /** Applies the rules of the queue to an event that is not done, and reports the result. */
+  end(event: StoredEvent, answer: Exclude<Answer, { kind: 'done' }>, history: History): Ending {
+    const release = { ...this.#decide(event, answer, history), key: `${event.headers.event} retry` }
+    const { status, due, error = '', isFailure = false } = release
+    const retryInMs = status === 'parked' || status === 'failed' ? undefined : (due?.inMs ?? 0)
+    // A handler that is still running has not failed.
+    if (!isHoldfastError(answer.error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
+      this.#reportFailure(event, history.failures + Number(isFailure), retryInMs, error)
+    return { event, release }
+  }
+
+  #decide(
+    { headers: { event } }: StoredEvent,
+    { kind, error: cause }: Exclude<Answer, { kind: 'done' }>,
+    history: History,
+  ): Release {
+    const { retry = RETRY_DEFAULT, onDeadLetter = 'block' } = this.#subscriptions.get(event) ?? {}
+    const error = formatFailure(cause)
+    if (kind === 'unknown') return { status: 'ready', error }
+    // The other subscriptions of the edge must not wait for one that was removed.
+    if (isHoldfastError(cause, 'HF_EVENT_NO_SUBSCRIPTION') && this.#isAbandoned(event))
+      return { status: 'failed', error, isFailure: true }
+    const crashes = kind === 'crashed' ? history.crashes + 1 : 0
+    if (crashes >= CRASHES_PARKED) return { status: 'parked', error: PARKED_BY_CRASHES, crashes }
+    const state = {
+      ...history,
+      // An event that has paused its edge resumes with it.
+      retry: isHoldfastError(cause, 'HF_CALL_REJECTED')
+        ? { ...retry, maxDelayMs: BACKOFF_MS_MAX }
+        : retry,
+      retryingMs: history.retryingMs ?? 0,
+      jitter: (1 + this.#context.world.random.float()) / 2,
+    }
+    const next: Release = isPermanent(cause)
+      ? { status: 'failed', isFailure: true }
+      : afterError(state, cause, kind === 'failed')
+    const status = next.status === 'failed' && onDeadLetter === 'block' ? 'parked' : next.status
+    return { ...next, status, error, crashes }
+  }
+
+  /** The reader of a broker reports the events that were published for it. */
+  #reportDelivered(event: StoredEvent, { failures }: History, durationMs: number): void {
+    if (this.isPublishing && this.edge.topic === undefined) return
+    this.#context.onTelemetry({
+      type: 'event.delivered',
+      ...this.#telemetryFields(event),
+      attempts: failures + 1,
+      lagMs: (event.headers.waitedMs ?? 0) + event.ageMs + durationMs,
+    })
+  }
+
+  #reportFailure(
+    event: StoredEvent,
+    attempts: number,
+    retryInMs: number | undefined,
+    error: string,
+  ): void {
+    const fields = { ...this.#telemetryFields(event), attempts, retryInMs, error }
+    inEventContext(event.headers.traceparent, this.edge.name, () =>
+      this.#context.onTelemetry({ type: 'event.delivery_failed', ...fields }),
+    )
+  }
+
+  #telemetryFields({
+    id,
+    key,
+    headers,
+  }: StoredEvent): Record<'service' | 'edge' | 'event' | 'id' | 'key', string> {
+    const { service } = this.#context
+    return { service: service.name, edge: this.edge.name, event: headers.event, id, key }
+  }
+
+  #toMessage({ id, key, payload, headers }: StoredEvent, { failures }: History): Message {
+    const principal = this.#sendsPrincipal ? headers.principal : undefined
+    return {
+      id,
+      edge: this.edge.name,
+      event: headers.event,
+      key,
+      payload,
+      time: headers.time,
+      traceparent: headers.traceparent,
+      ...(headers.since === undefined ? {} : { ageFrom: headers.since }),
+      ...(headers.hlc === undefined ? {} : { hlc: headers.hlc }),
+      ...(principal === undefined ? {} : { principal }),
+      ...(headers.version === undefined ? {} : { version: headers.version }),
+      ...(headers.streamPosition === undefined ? {} : { streamPosition: headers.streamPosition }),
+      attempt: failures + 1,
+    }
+  }
+}
+
+/** Interprets the error of a whole request (V2). */
+function toAnswer(error: unknown, isAttributable: boolean): Answer {
+  if (!isAttributable) return { kind: 'unknown', error }
+  if (isHoldfastError(error)) return { kind: isWaiting(error) ? 'later' : 'failed', error }
+  const detail = error instanceof Error ? error.name : typeof error
+  return { kind: 'failed', error: new HoldfastError('HF_EVENT_UNDELIVERED', { detail }) }
+}
+
+/**
+ * Returns false if the subscriber's contract declares no principal. A subscriber that this release
+ * does not know may need it.
+ */
+function acceptsPrincipal({ services, external }: System, { target }: EventEdge): boolean {
+  const subscriber = [...services, ...external].find(({ name }) => name === target)
+  return subscriber === undefined || subscriber.contract['~contract'].principal !== undefined
+}

@@ -1,0 +1,186 @@
+/**
+ * Delivers waiting events by the rules of the work queue. Each edge is one name, and each slot holds one request.
+ *
+ * Invariants:
+ *   E1. A request has the events of one account, so turns divide the consumer's time.
+ *   E2. An event that has been tried is sent alone, and has the whole timeout.
+ *   E3. A slot makes at most ten requests per second that complete nothing, which bounds the load of retries.
+ */
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { sleep } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import {
+  type ClaimedEvent,
+  type Ending,
+  settle,
+  type StoredEvent,
+  takeAlong,
+  WAITING_TABLE,
+} from '../../execution/outbox/index.ts'
+import {
+  type Outcome,
+  PARKED_BY_CRASHES,
+  QueueWorker,
+  type WorkAttempt,
+} from '../../execution/work/index.ts'
+import { BATCH_SIZE_MAX } from '../../model/index.ts'
+import { reportError } from '../../telemetry/index.ts'
+import { BATCH_WAIT } from '../envelope/results.ts'
+import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
+import { Notifier } from './notifier.ts'
+
+const CHANNEL = 'hf.waiting_event'
+const SLOTS_MAX = 1_000
+const FAILED_REQUEST_MS_MIN = 100
+
+/** The worker for the waiting events of some edges. It sends no statement until it is started. */
+export class EventQueue {
+  readonly #context: ServiceContext
+  readonly #worker: QueueWorker<ClaimedEvent>
+  readonly #notifier: Notifier
+  /** For each event in flight here, the monotonic time from which it is late. */
+  readonly #lateFromMs = new Map<ClaimedEvent, number>()
+  /** For each edge, the number of events that its consumer would finish in half of `BATCH_WAIT`. */
+  readonly #batchSizes = new Map<string, number>()
+  #state: 'new' | 'started' | 'stopped' = 'new'
+
+  /** `mayClaim` is false while another instance works on the edge. */
+  constructor(
+    context: ServiceContext,
+    senders: readonly EdgeSender[],
+    mayClaim: (edge: string) => boolean = () => true,
+  ) {
+    const byEdge = new Map(senders.map((each) => [each.edge.name, each]))
+    this.#context = context
+    this.#notifier = new Notifier(context.database, context.world.timers, CHANNEL)
+    this.#worker = new QueueWorker(context, {
+      ...WAITING_TABLE,
+      channel: CHANNEL,
+      queues: senders.map((sender) => ({
+        name: sender.edge.name,
+        version: 1,
+        overrideTargets: [],
+        concurrency: { perInstance: SLOTS_MAX },
+        // Twice the consumer's concurrency keeps it busy while results are stored.
+        countSlots: () =>
+          sender.backoff.isActive() || !mayClaim(sender.edge.name)
+            ? 0
+            : Math.min(SLOTS_MAX, 2 * sender.concurrency * sender.instances),
+      })),
+      createAttempt: (item) => {
+        const sender = byEdge.get(item.name)
+        assert(sender !== undefined, 'only declared edges are claimed')
+        return this.#createAttempt(sender, item)
+      },
+      onEnded() {},
+      onLeaseExpired({ name: edge, status }) {
+        if (status === 'parked')
+          reportError(
+            context,
+            'relay',
+            new HoldfastError('HF_EVENT_UNDELIVERED', { edge, detail: PARKED_BY_CRASHES }),
+          )
+      },
+    })
+  }
+
+  /** Starts the worker, unless it has been started or stopped. */
+  start(): void {
+    if (this.#state !== 'new') return
+    this.#state = 'started'
+    this.#worker.start()
+  }
+
+  /** Resolves when the requests in flight have ended, and their results are stored. */
+  async stop(): Promise<void> {
+    const wasStarted = this.#state === 'started'
+    this.#state = 'stopped'
+    this.#notifier.stop()
+    if (wasStarted) await this.#worker.stop()
+  }
+
+  /** Call it after a commit that has made events ready. */
+  announce(edge: string): void {
+    this.start()
+    if (!this.#worker.onReady(edge)) this.#notifier.notify()
+  }
+
+  /** Returns a function that is true for an event that is late, or whose account is working off late events here. */
+  findLate(edge: string): (event: StoredEvent) => boolean {
+    const nowMs = this.#context.world.clock.monotonicMs()
+    const accounts = new Set<string>()
+    for (const [{ name, account }, lateFromMs] of this.#lateFromMs)
+      if (name === edge && lateFromMs < nowMs) accounts.add(account)
+    return ({ ageMs, headers }) => ageMs > BATCH_WAIT.ms || accounts.has(headers.account ?? '')
+  }
+
+  #createAttempt(sender: EdgeSender, item: ClaimedEvent): WorkAttempt {
+    const { name, tenant, id, owner, bucket } = item
+    let isInterrupted = false
+    return {
+      lease: { name, tenant, id, owner, bucket, progress: null },
+      started: Promise.resolve(),
+      hasNewProgress: false,
+      // A request in flight ends by itself, and the inbox makes a second one harmless.
+      interrupt: () => void (isInterrupted = true),
+      run: async () => {
+        const nowMs = this.#context.world.clock.monotonicMs()
+        this.#lateFromMs.set(item, nowMs + BATCH_WAIT.ms - item.event.ageMs)
+        try {
+          if (!isInterrupted) return await this.#deliver(sender, item)
+          await settle(this.#context.database, item, [], [handBack(item.event)])
+          return { status: 'ready', isFailure: false }
+        } finally {
+          this.#lateFromMs.delete(item)
+        }
+      },
+    }
+  }
+
+  async #deliver(sender: EdgeSender, item: ClaimedEvent): Promise<Outcome> {
+    const { database, world } = this.#context
+    const { event, name } = item
+    const room = {
+      events: (this.#batchSizes.get(name) ?? 1) - 1,
+      bytes: BATCH_BYTES_MAX - event.bytes,
+    }
+    const mayShare = item.error === null && item.crashes === 0 && !sender.needsOwnRequest(event)
+    const events = [
+      event,
+      ...(mayShare && room.events > 0 ? await takeAlong(database, item, room) : []),
+    ]
+    const startedMs = world.clock.monotonicMs()
+    const sent = await (events.length > 1
+      ? sender.sendBatch(events)
+      : sender.sendAlone(event, item))
+    const durationMs = world.clock.monotonicMs() - startedMs
+    if (mayShare && !sent.isOutage) {
+      const fitting = Math.floor((sent.done.length * BATCH_WAIT.ms) / 2 / Math.max(1, durationMs))
+      this.#batchSizes.set(name, Math.max(1, Math.min(BATCH_SIZE_MAX, fitting)))
+    }
+    const answered = new Set([...sent.done, ...sent.endings.map((each) => each.event)])
+    const endings = [...sent.endings]
+    const stoppedKeys = new Set(endings.map((each) => each.event.key))
+    for (const each of events) {
+      if (answered.has(each) || (each.key !== '' && stoppedKeys.has(each.key))) continue
+      stoppedKeys.add(each.key)
+      // Otherwise a consumer that never starts this event within a batch would get it in one forever.
+      const isPassedOver = each === event && !sent.isOutage
+      endings.push(isPassedOver ? sender.end(each, NOT_STARTED, item) : handBack(each))
+    }
+    await settle(database, item, sent.done, endings)
+    if (sent.done.length === 0 && durationMs < FAILED_REQUEST_MS_MIN)
+      await sleep(world.timers, FAILED_REQUEST_MS_MIN - durationMs)
+    const isScheduled = endings.some(({ release }) => release.status === 'scheduled')
+    return { status: isScheduled ? 'scheduled' : 'completed', isFailure: false }
+  }
+}
+
+const NOT_STARTED = {
+  kind: 'later',
+  error: new HoldfastError('HF_OVERLOADED', { detail: 'the consumer has not started the event' }),
+} as const
+
+function handBack(event: StoredEvent): Ending {
+  return { event, release: { status: 'ready' } }
+}

@@ -1,0 +1,86 @@
+/**
+ * Classifies the errors of deliveries. The consumer uses it to answer, and the sender for a response
+ * that has only a status code.
+ */
+import { exponentialBackoffMs } from '../../base/async/index.ts'
+import { catalog, type Code, isHoldfastError } from '../../base/errors/index.ts'
+import type { Random } from '../../base/world/index.ts'
+import { isTurnedAway } from '../../rpc/index.ts'
+
+/** The longest pause of an edge whose consumer or broker is down. */
+export const BACKOFF_MS_MAX = 30_000
+
+const BACKOFF_MS_BASE = 200
+const RETRY_AFTER_MS_MAX = 600_000
+const ERROR_LENGTH_MAX = 500
+
+const isOneOf =
+  (...codes: readonly Code[]) =>
+  (error: unknown): boolean =>
+    isHoldfastError(error) && codes.includes(error.code)
+
+/** True if the consumer's database can commit no event. */
+export const isDatabaseDown: (error: unknown) => boolean = isOneOf(
+  'HF_DB_FULL',
+  'HF_DB_NO_QUORUM',
+  'HF_DB_READ_ONLY',
+  'HF_DB_UNREACHABLE',
+)
+
+const isUnreachable = isOneOf(
+  'HF_BROKER_FULL',
+  'HF_BROKER_UNAVAILABLE',
+  'HF_CALL_NOT_SENT',
+  'HF_CALLER_DENIED',
+  'HF_DRAINING',
+  'HF_EVENT_UNACKNOWLEDGED',
+  'HF_PEER_UNAUTHENTICATED',
+)
+
+/** True if the error of a whole request says nothing about its events, because any others would get it too. */
+export function isOutage(error: unknown): boolean {
+  return isUnreachable(error) || isDatabaseDown(error) || isHoldfastError(error, 'HF_OVERLOADED')
+}
+
+/** The errors that an event can cause as well as an outage. A health probe tells the two apart. */
+export const AMBIGUOUS_CODES: readonly Code[] = [
+  'HF_CALL_TIMEOUT',
+  'HF_CONNECTION_LOST',
+  'HF_DB_TIMEOUT',
+  'HF_DEADLINE_EXPIRED',
+]
+
+/** True if the error has one of `AMBIGUOUS_CODES`. */
+export const isAmbiguous: (error: unknown) => boolean = isOneOf(...AMBIGUOUS_CODES)
+
+/** True if a retry would be rejected for the same reason. */
+export const isPermanent: (error: unknown) => boolean = isOneOf(
+  'HF_EVENT_EXPIRED',
+  'HF_MESSAGE_INVALID',
+)
+
+/** True if the event only has to wait, which uses no attempt. A missing handler may come with the next deploy. */
+export function isWaiting(error: unknown): boolean {
+  if (!isHoldfastError(error) || isAmbiguous(error)) return false
+  const { code } = error
+  return isTurnedAway(error) || catalog[code].status === 503 || code === 'HF_EVENT_NO_SUBSCRIPTION'
+}
+
+/** Returns the pause in milliseconds after `failure`, given the number of earlier failures. */
+export function delayMs(failure: unknown, failures: number, random: Random): number {
+  const retryAfterMs = isHoldfastError(failure) ? (failure.retryAfterMs ?? 0) : 0
+  return Math.max(Math.min(retryAfterMs, RETRY_AFTER_MS_MAX), backoffMs(failures, random))
+}
+
+/** Returns a random pause in milliseconds, with full jitter (Brooker, "Exponential Backoff and Jitter", 2015). */
+export function backoffMs(failures: number, random: Random): number {
+  return random.float() * exponentialBackoffMs(BACKOFF_MS_BASE, failures, BACKOFF_MS_MAX)
+}
+
+/** Formats a failure for storage, as a code and a detail. */
+export function formatFailure(failure: unknown): string {
+  const text = isHoldfastError(failure)
+    ? `${failure.code}: ${failure.detail}`
+    : `HF_EVENT_UNDELIVERED: ${failure instanceof Error ? failure.name : typeof failure}`
+  return text.slice(0, ERROR_LENGTH_MAX).toWellFormed()
+}

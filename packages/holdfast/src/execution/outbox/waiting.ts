@@ -1,0 +1,340 @@
+/**
+ * Stores the events that wait on the work queue, in order per key (ADR 0102).
+ *
+ * The sender keeps them in its own database. That is the producer, or the consumer behind a broker.
+ *
+ * Invariants:
+ *   A1. Of the waiting events with one ordering key, all but the first are `blocked`, and the first is not.
+ *       A `failed` dead letter has given up its place, and does not count.
+ *   A2. A transaction that adds events locks their edge, and one that ends events shares that lock.
+ *       Otherwise an event could be blocked behind one that has just been deleted.
+ *   A3. An event enters with or after the earlier ones of its key. It enters in the transaction that
+ *       deletes it from the outbox, or before its broker is acknowledged.
+ *   A4. An event that waits already, or that an operator has skipped, does not enter again.
+ *
+ * Source: the sequenced dead-letter queue of Axon Framework, which also queues the later events of a key.
+ */
+import {
+  type Database,
+  inMs,
+  isHeldSql,
+  isOwnedSql,
+  queryAllByIndex,
+  queryByIndex,
+  RANK_SQL,
+  type Statement,
+  WAITING_KEY_SQL,
+} from '../../db/index.ts'
+import { inboxId } from '../inbox-id.ts'
+import {
+  type ClaimedItem,
+  LEASE_MS,
+  type Release,
+  releaseStatement,
+  type WorkTable,
+} from '../work/index.ts'
+import { isListed } from './scan-bounds.ts'
+import { PAYLOAD_BYTES_SQL, type StoredEvent } from './stored-event.ts'
+
+/** An event on the queue. */
+export interface WaitingEvent extends StoredEvent {
+  readonly seq: string
+}
+
+/** An event that a worker has claimed. Its slot holds one request. */
+export interface ClaimedEvent extends ClaimedItem {
+  readonly event: WaitingEvent
+  readonly crashes: number
+  readonly error: string | null
+}
+
+/** What happens to an event that an attempt has not completed. Of each key, only the first such event has one. */
+export interface Ending {
+  readonly event: StoredEvent
+  readonly release: Release
+}
+
+const EVENT_JSON = `json_build_object('id', event_id, 'key', ordering_key, 'seq', seq::text, 'payload', payload, 'headers', headers,
+  'bytes', ${PAYLOAD_BYTES_SQL}, 'ageMs', extract(epoch from clock_timestamp() - enqueued_at) * 1000)`
+
+/** The queue never blocks an event itself (A1). */
+export const WAITING_TABLE: WorkTable = {
+  table: 'waiting_event',
+  claimedSql: `crashes, error, ${EVENT_JSON} as event`,
+  isBlockedSql: 'false',
+  isNeededSql: 'true',
+}
+
+/** Matches the waiting events that hold a key. The arguments are SQL expressions of an outer query. */
+export const hasKeySql = (edge: string, key: string): string =>
+  `${WAITING_KEY_SQL} = hashtextextended(${edge} || ' ' || ${key}, 0) and (name, ordering_key) is not distinct from (${edge}, ${key})`
+
+/** Selects those of `keys` that have waiting events. The newest is the least likely to have been deleted. */
+export const selectWaitingKeys = (edge: string, keys: string): string => `
+  select unnest(array(select wanted from (${keys}) as keys(wanted) where wanted <> ''
+    and (select 1 from hf.waiting_event where ${hasKeySql(edge, 'wanted')} order by seq desc limit 1) is not null))`
+
+/** Returns the SQL for the ID of the inbox row that records the first skip of an event. */
+export const skipIdSql = (edge: string, id: string): string =>
+  `hf.inbox_id('dead:' || ${edge}, ${id} || '/skip')`
+
+/** Locks the edges that a query selects, until the transaction ends (A2). */
+export const lockEdgesSql = (edges: string, mode: '' | '_shared' = ''): string => `
+  select count(pg_advisory_xact_lock${mode}('hf.waiting_event'::regclass::oid::int, hashtext(edge)))
+  from (select distinct edge from (${edges}) as given(edge) order by edge) as edges`
+
+const lockEdge = (edge: string, mode?: '_shared'): Statement => ({
+  text: lockEdgesSql('select $1::text', mode),
+  params: [edge],
+  isPlannedOnce: true,
+})
+
+/**
+ * Returns the statements that change one waiting event for each row of `given`. `lookup` selects it, and
+ * `change` receives the condition that matches them all.
+ *
+ * A join could be planned as a scan of the backlog, and a change by location skips a row that another
+ * transaction changes meanwhile. So the first statement locks the rows, and the second has a new snapshot.
+ */
+export function withLockedRows(
+  { given, lookup, params }: { given: string; lookup: string; params: readonly unknown[] },
+  change: (isSelected: string) => string,
+  changeParams: readonly unknown[] = [],
+): Statement[] {
+  const locations = (lock: string): string =>
+    `select (select ctid from hf.waiting_event where ${lookup} ${lock}) from ${given}`
+  return [
+    { text: `select cardinality(array(${locations('for update')}))`, params, isPlannedOnce: true },
+    {
+      text: change(`ctid = any(array(${locations('')}))`),
+      params: [...params, ...changeParams],
+      isPlannedOnce: true,
+    },
+  ]
+}
+
+/**
+ * Returns the statements that restore A1 after events have been removed. `keys` selects an edge, a key and
+ * a `seq` before which it has no events. An event in `tried` gets the owner, so that it can be released.
+ */
+export function readyFirstEvents(
+  keys: string,
+  params: readonly unknown[],
+  { tried, owner }: { tried: readonly string[]; owner: string } = { tried: [], owner: '' },
+): Statement[] {
+  const isTried = `event_id = any($${params.length + 1}::text[])`
+  return withLockedRows(
+    {
+      given: `(${keys}) as given(edge, wanted, from_seq)`,
+      lookup: `${hasKeySql('edge', 'wanted')} and seq >= from_seq order by seq limit 1`,
+      params,
+    },
+    (isSelected) => `
+      update hf.waiting_event set wake_at = clock_timestamp(), status = case when ${isTried} then 'running' else 'ready' end,
+        owner = case when ${isTried} then $${params.length + 2}::text end
+      where ${isSelected} and (status = 'blocked') is true`,
+    [tried, owner],
+  )
+}
+
+function readyAfter(
+  edge: string,
+  events: readonly (StoredEvent & { readonly seq?: string })[],
+  adopted?: Parameters<typeof readyFirstEvents>[2],
+): Statement[] {
+  // The events are in order, so the map keeps the last one of each key.
+  const seqs = new Map(events.map(({ key, seq = '0' }) => [key, seq]))
+  seqs.delete('')
+  if (seqs.size === 0) return []
+  const keys = 'select $1::text, * from unnest($2::text[], $3::bigint[])'
+  return readyFirstEvents(keys, [edge, [...seqs.keys()], [...seqs.values()]], adopted)
+}
+
+function releaseAll(edge: string, owner: string, endings: readonly Ending[]): Statement[] {
+  const lease = { name: edge, tenant: '', owner, progress: null }
+  const skipped = endings.filter(({ release }) => release.status === 'failed')
+  return [
+    ...endings.map(({ event, release }) =>
+      releaseStatement(WAITING_TABLE.table, { ...lease, id: inboxId(edge, event.id) }, release),
+    ),
+    // The `seq` of an outbox row precedes the one that it gets here.
+    ...readyAfter(
+      edge,
+      skipped.map(({ event }) => event),
+    ),
+  ]
+}
+
+/** Deletes the delivered events of a request, and releases the others. @throws HF_DB_* */
+export async function settle(
+  database: Database,
+  { name: edge, owner }: ClaimedItem,
+  done: readonly WaitingEvent[],
+  endings: readonly Ending[],
+): Promise<void> {
+  const deleted = {
+    given: 'unnest($2::uuid[]) as given(wanted)',
+    lookup: `(name, tenant, id) = ($1, '', wanted)`,
+    params: [edge, done.map(({ id }) => inboxId(edge, id))],
+  }
+  await queryAllByIndex(database, [
+    lockEdge(edge, '_shared'),
+    ...(done.length === 0
+      ? []
+      : withLockedRows(deleted, (isDone) => `delete from hf.waiting_event where ${isDone}`)),
+    ...readyAfter(edge, done, { tried: endings.map(({ event }) => event.id), owner }),
+    ...releaseAll(edge, owner, endings),
+  ])
+}
+
+/** The owner of an event between its insert and its release, which are in one transaction. */
+const FIRST_ATTEMPT = 'first attempt'
+
+/** An index entry cannot hold a longer account. */
+const ACCOUNT_LENGTH_MAX = 400
+
+// If an event waits already, locking its row makes this commit wait until that is replicated (I4 in `execution/inbox.ts`).
+const insertSql = (incoming: string): string => `
+  with ${incoming},
+  fresh as materialized (
+    select *, row_number() over (partition by key order by place) as position
+    from (select distinct on (id) *, hf.inbox_id($1, id) as row_id from incoming order by id, place) as one
+    where (select 1 from hf.waiting_event where (name, tenant, id) = ($1, '', row_id) for key share) is null)
+  insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, account, key, payload, headers, enqueued_at, bucket, status, owner, wake_at)
+  select $1, '', row_id, id, key, left(coalesce(headers ->> 'account', ''), ${ACCOUNT_LENGTH_MAX}), coalesce(headers ->> 'event', ''),
+    payload, headers, created_at, bucket, status, case status when 'running' then '${FIRST_ATTEMPT}' end,
+    case when status <> 'blocked' then clock_timestamp() end
+  from fresh, lateral (select case
+    when key <> '' and position > 1 or key in (${selectWaitingKeys('$1::text', 'select key from fresh where position = 1')}) then 'blocked'
+    when id in (select unnest($2::text[])) then 'running' else 'ready' end as status offset 0) as state
+  order by place`
+
+const LOCK_OUTBOX_ROWS = `
+  select count(*) from unnest($2::smallint[], $3::bigint[]) as given(partition, seq), lateral (
+    select from hf.outbox where (edge, partition, seq) = ($1, given.partition, given.seq) for update) as locked`
+
+// The IDs are compared because of Q5 in `reader.ts`.
+const MOVE = insertSql(`incoming as (
+  delete from hf.outbox where ${isListed('select $1::text, * from unnest($3::smallint[], $4::bigint[])')}
+    and (id in (select unnest($5::text[]))) is true
+  returning seq as place, id, key, payload, headers, greatest(created_at, due_at) as created_at, bucket)`)
+
+const ENQUEUE = insertSql(`incoming as (
+  select ordinality as place, id, key, coalesce(payload, 'null') as payload, headers, ${inMs('-"ageMs"')} as created_at, -1 as bucket
+  from rows from (json_to_recordset($3::text::json) as (id text, key text, payload jsonb, headers jsonb, "ageMs" float8)) with ordinality as given
+  where (select 1 from hf.inbox where id = ${skipIdSql('$1::text', 'given.id')}) is null)`)
+
+async function insert(
+  database: Database,
+  edge: string,
+  endings: readonly Ending[],
+  { text, params = [] }: Statement,
+  before: readonly Statement[] = [],
+): Promise<void> {
+  const tried = endings.map(({ event }) => event.id)
+  await queryAllByIndex(database, [
+    ...before,
+    lockEdge(edge),
+    { text, params: [edge, tried, ...params], isPlannedOnce: true },
+    ...releaseAll(edge, FIRST_ATTEMPT, endings),
+  ])
+}
+
+/** Moves rows from the outbox to the queue. They are locked first, for the reason in `withLockedRows`. @throws HF_DB_* */
+export async function moveToQueue(
+  database: Database,
+  edge: string,
+  rows: readonly (WaitingEvent & { readonly partition: number })[],
+  endings: readonly Ending[],
+): Promise<void> {
+  const places = [rows.map(({ partition }) => partition), rows.map(({ seq }) => seq)]
+  await insert(
+    database,
+    edge,
+    endings,
+    { text: MOVE, params: [...places, rows.map(({ id }) => id)] },
+    [{ text: LOCK_OUTBOX_ROWS, params: [edge, ...places], isPlannedOnce: true }],
+  )
+}
+
+/** Adds events from a broker to the queue. @throws HF_DB_* */
+export async function enqueueReceived(
+  database: Database,
+  edge: string,
+  events: readonly StoredEvent[],
+  endings: readonly Ending[],
+): Promise<void> {
+  await insert(database, edge, endings, { text: ENQUEUE, params: [JSON.stringify(events)] })
+}
+
+const FIND_WAITING = `
+  select array(${selectWaitingKeys('$1::text', 'select unnest($2::text[])')}) as keys,
+    array(select event_id from unnest($3::text[], $4::uuid[], $5::uuid[]) as given(event_id, row_id, skip_id)
+      where (select 1 from hf.waiting_event where (name, tenant, id) = ($1, '', row_id)) is not null
+        or (select 1 from hf.inbox where id = skip_id) is not null) as ids`
+
+/** Returns the events from a broker that are known already (A4), or whose keys have waiting events. @throws HF_DB_* */
+export async function findWaiting<Event extends StoredEvent>(
+  database: Database,
+  edge: string,
+  events: readonly Event[],
+): Promise<ReadonlySet<Event>> {
+  const ids = events.map(({ id }) => id)
+  const params = [
+    edge,
+    [...new Set(events.map(({ key }) => key))],
+    ids,
+    ids.map((id) => inboxId(edge, id)),
+    ids.map((id) => inboxId(`dead:${edge}`, `${id}/skip`)),
+  ]
+  const statement = { text: FIND_WAITING, params, isPlannedOnce: true }
+  const [found] = (await queryByIndex<{ keys: string[]; ids: string[] }>(database, statement)).rows
+  const [keys, known] = [new Set(found?.keys), new Set(found?.ids)]
+  return new Set(events.filter(({ key, id }) => keys.has(key) || known.has(id)))
+}
+
+/** Counts the waiting events of an edge, up to `max`. @throws HF_DB_* */
+export async function countWaiting(database: Database, edge: string, max: number): Promise<number> {
+  const text = `select count(*)::int as count from (select from hf.waiting_event where name = $1 limit $2) as each`
+  const statement = { text, params: [edge, max], isPlannedOnce: true }
+  return (await queryByIndex<{ count: number }>(database, statement)).rows[0]?.count ?? 0
+}
+
+// Later events of a key stay blocked, because the first one has the lease. Cutting them off by `seq` leaves no gap.
+const TAKE_ALONG = `
+  with ready as materialized (
+    select ctid as location, ${PAYLOAD_BYTES_SQL} as bytes from hf.waiting_event
+    where name = $1 and status = 'ready' and account = $2 and ${RANK_SQL} = 0 and key = $3 and wake_at >= $4::text::timestamptz and ${isOwnedSql()}
+    order by wake_at, id limit $5 for no key update skip locked),
+  taken as (
+    update hf.waiting_event set status = 'running', owner = $7, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS}`)}
+    where ctid = any(array(select location from (select *, sum(bytes) over (rows unbounded preceding) as total from ready) as each where total <= $6))
+      and ${isHeldSql()} returning *),
+  room as materialized (
+    select $5 - count(*) as events, ceil(($5 - count(*)) / (count(*) + 1.0))::bigint as per_key, $6 - coalesce(sum(${PAYLOAD_BYTES_SQL}), 0) as bytes from taken),
+  later as (
+    select *, sum(${PAYLOAD_BYTES_SQL}) over (order by seq) as total
+    from (select ordering_key, seq from taken union all select $8::text, $9::bigint) as first(wanted, after_seq), lateral (
+      select *, bool_and(account = $2 and ${isOwnedSql()}) over (order by seq) as is_same from (
+        select * from hf.waiting_event where ${hasKeySql('$1::text', 'wanted')} and seq > after_seq
+        order by seq limit (select per_key from room)) as own) as next
+    where is_same order by seq limit (select events from room))
+  select seq, ${EVENT_JSON} as event from taken
+  union all select seq, ${EVENT_JSON} from later where total <= (select bytes from room) order by seq`
+
+/**
+ * Returns more events for the request of a claimed one: untried ones of its account and type, which get its
+ * owner, and those that follow any of them. Its lease outlasts a request, so theirs need no renewal.
+ *
+ * @throws HF_DB_*
+ */
+export async function takeAlong(
+  database: Database,
+  { name, account, key, readyAt, owner, event }: ClaimedEvent,
+  room: { readonly events: number; readonly bytes: number },
+): Promise<readonly WaitingEvent[]> {
+  const params = [name, account, key, readyAt, room.events, room.bytes, owner, event.key, event.seq]
+  const statement = { text: TAKE_ALONG, params, isPlannedOnce: true }
+  const { rows } = await queryByIndex<{ event: WaitingEvent }>(database, statement)
+  return rows.map((row) => row.event)
+}
