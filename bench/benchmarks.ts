@@ -1,5 +1,6 @@
 /** The list of all benchmarks. */
 import { call } from './call/bench.ts'
+import { consumers } from './consumers/bench.ts'
 import { events } from './events/bench.ts'
 import { growth } from './growth/bench.ts'
 import { jobs } from './jobs/bench.ts'
@@ -32,6 +33,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     'transfer-production': transferProduction,
     events,
     kafka,
+    consumers,
     sagas,
     jobs,
     'old-snapshot': oldSnapshot,

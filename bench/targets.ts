@@ -68,6 +68,28 @@ export const targets: readonly Target[] = [
     reference: 'baseline',
     bound: { atLeast: 0.95 },
   },
+  ...(
+    [
+      ['', 1],
+      [', defer', 1.1],
+      [', batch subscription', 1.3],
+    ] as const
+  ).map(([variant, atLeast]) => ({
+    description: `Events per second${variant.replace(',', ' with')}, relative to a hand-written outbox`,
+    benchmark: 'events',
+    metric: 'rate',
+    subject: `holdfast${variant}`,
+    reference: 'baseline' as const,
+    bound: { atLeast },
+  })),
+  ...['load balancer', 'Kafka', 'NATS', 'Redis'].map((transport) => ({
+    description: `Events per second of eight consumer instances relative to one (${transport})`,
+    benchmark: 'consumers',
+    metric: 'rate',
+    subject: `${transport}, 8`,
+    reference: { subject: `${transport}, 1` },
+    bound: { atLeast: 6 },
+  })),
   {
     description: 'Events per second, relative to the best library with the same guarantee',
     benchmark: 'events',

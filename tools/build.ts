@@ -15,6 +15,7 @@ const RUNTIME = 'packages/holdfast'
 /** The runtime's modules that are loaded by their path, and are not in its `exports`. */
 const PRIVATE_ENTRY_POINTS = [
   'cli/main',
+  'adapters/kafka/history',
   'adapters/kafka/topic-admin',
   'adapters/nats/inspect',
   'adapters/pglite/worker',

@@ -5,29 +5,19 @@
  * transaction, so each subject has its own PostgreSQL server.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  type Benchmark,
-  type Role,
-  type Sampler,
-  type Subject,
-  valueOf,
-} from '../method/benchmark.ts'
+import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { runMaintenance, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
-import { PRODUCERS, SLOW_HANDLER } from './pipeline.ts'
+import { PRODUCERS } from './pipeline.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
-const SLOW_WORKER = new URL('./slow-handler.ts', import.meta.url)
 
 const BURST_MS = 1_000
 const STEADY_LOAD_MS = 500
 /** A job queue marks its jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
-
-const SLOW_BURST_EVENTS = 1_000
-const SLOW_SAMPLE_EVENTS = 5_000
 
 /** The benchmark of event delivery. */
 export const events: Benchmark = {
@@ -37,11 +27,6 @@ export const events: Benchmark = {
     ...cpuMetrics('event'),
     { name: 'p50Ms', unit: "ms of latency at p50, at half the subject's rate", better: 'lower' },
     { name: 'p99Ms', unit: "ms of latency at p99, at half the subject's rate", better: 'lower' },
-    {
-      name: 'shareOfLimit',
-      unit: `rate as a share of the limit of ${SLOW_HANDLER.connections} connections`,
-      better: 'higher',
-    },
   ],
   samplesPerRound: 1,
   usesPeers: true,
@@ -56,7 +41,6 @@ export const events: Benchmark = {
     subject('holdfast, batch subscription, defer', 'other'),
     subject('holdfast, idempotency key', 'other'),
     subject('hand-written outbox', 'baseline'),
-    { name: `holdfast, ${SLOW_HANDLER.ms} ms handler`, role: 'other', start: startSlowHandler },
   ],
 }
 
@@ -85,20 +69,5 @@ function subject(name: string, role: Role): Subject {
         return { ...sample, ...latency }
       }
     },
-  }
-}
-
-async function startSlowHandler(resources: AsyncDisposableStack): Promise<Sampler> {
-  const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
-  const urls = [await postgres.fresh('source'), await postgres.fresh('target')]
-  const child = await startChild(resources, SLOW_WORKER, urls)
-  const burst: Burst = () => child.run('drain', SLOW_BURST_EVENTS)
-  await warmUpByCount(burst)
-  await runMaintenance(...urls)
-  return async () => {
-    await rampUp(burst)
-    const sample = await measureCpu([postgres], () => child.run('drain', SLOW_SAMPLE_EVENTS))
-    await runMaintenance(...urls)
-    return sample
   }
 }

@@ -26,9 +26,6 @@ export type StartPipeline = (
 /** The number of concurrent producers, which is also the size of each connection pool. */
 export const PRODUCERS = 16
 
-/** How long the slow handler takes, and how many connections its service has. */
-export const SLOW_HANDLER = { ms: 20, connections: 64 } as const
-
 /** Creates the table of the source database. */
 export const ORDERS_TABLE =
   'create table orders (id text primary key, customer text not null, cents int not null);'

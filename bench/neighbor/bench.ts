@@ -1,7 +1,9 @@
 /** `neighbor`: one tenant's latencies, alone and beside a tenant that sends failing events and slow sagas. */
-import type { Benchmark, Subject } from '../method/benchmark.ts'
+import { type Benchmark, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
+import { quantile } from '../method/statistics.ts'
+import { add, load } from './load.ts'
 
 const WARM_UP_MS = 4_000
 const SAMPLE_MS = 4_000
@@ -45,7 +47,20 @@ function subject(name: string, role: Subject['role'], failingEvents: number): Su
       // The neighbor's backlog must not use the CPU while another subject is measured.
       const run = async (ms: number) => {
         child.resume()
-        return child.run('measure', ms, failingEvents).finally(() => child.suspend())
+        const origin = `http://127.0.0.1:${valueOf(await child.run('begin'), 'port')}`
+        const [results] = await Promise.all([
+          load(ms, () => add(origin, 'acme', 1)),
+          failingEvents > 0 && load(ms, () => add(origin, 'evil', failingEvents)),
+        ])
+        const sample = await child.run('end', results.filter((each) => each !== undefined).length)
+        child.suspend()
+        return {
+          ...sample,
+          requestP99Ms: quantile(
+            results.map((each) => each ?? Infinity),
+            0.99,
+          ),
+        }
       }
       await run(WARM_UP_MS)
       return async () => {

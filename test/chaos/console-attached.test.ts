@@ -152,7 +152,7 @@ test('holdfast console with two instances', async (t) => {
       const hidden = 'HF_HANDLER_FAILED: see the service log for details'
       await runSql(
         environment.DATABASE_URL_SHOP,
-        `update hf.outbox set last_error = '${hidden}' where due_at = 'infinity'`,
+        `update hf.waiting_event set error = '${hidden}' where status = 'parked'`,
       )
       await eventually(async () => {
         const { groups } = await attached.call('GET /api/dead-letters')

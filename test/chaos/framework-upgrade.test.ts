@@ -20,7 +20,11 @@ import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
 const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta.url).href] }
 
-const UNFINISHED = ['outbox', 'saga where expires_at is null', 'job where expires_at is null']
+const UNFINISHED = [
+  'waiting_event',
+  'saga where expires_at is null',
+  'job where expires_at is null',
+]
 
 test('no work is lost or repeated in a rolling upgrade and a rollback', async (t) => {
   await using stack = new AsyncDisposableStack()
@@ -90,10 +94,6 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   }
   await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
 
-  await eventually(async () => {
-    if ((await read('wallets', `select from hf.outbox where due_at = 'infinity'`)).length > 0)
-      await cli('dead-letters', 'redrive', '--yes')
-    await assertNothingLostOrLeaked(read, everyone, { maySagasBeCanceled: false })
-  })
+  await eventually(() => assertNothingLostOrLeaked(read, everyone, { maySagasBeCanceled: false }))
   await assertBackgroundWorkRanOnce(read)
 })

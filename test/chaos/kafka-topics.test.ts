@@ -22,8 +22,8 @@ import { kafka } from 'holdfast/kafka'
 import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { cert } from '../support/certificate.ts'
 import { runCli } from '../support/command-line.ts'
@@ -135,6 +135,8 @@ async function readWithJava(topic: string, count: number): Promise<string[][]> {
     .map((line) => line.split('\t'))
 }
 
+const NOTHING_WAITS = 'not exists (select from hf.waiting_event)'
+
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 
 test("Java's console producer writes messages that are consumed, with every codec (platformatic#282)", async () => {
@@ -188,11 +190,14 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   for (const key of ['a', 'b', 'c']) await write(shop, key, [2])
   await shop.start('ledger')
   assert.deepEqual(await shop.seen(1), { c: [2] })
-  assert.equal(await shop.count("hf.outbox where due_at = 'infinity'"), 2)
+  await waitUntil(
+    'both are dead letters',
+    async () => (await shop.count("hf.waiting_event where status = 'parked'")) === 2,
+  )
   await shop.stop()
   // They are redriven long after the inbox's retention.
   await shop.ledger.query(
-    `update hf.outbox set created_at = '2020-01-01', headers = headers || '{"time": "2020-01-01T00:00:00Z"}'`,
+    `update hf.waiting_event set enqueued_at = '2020-01-01', headers = headers || '{"time": "2020-01-01T00:00:00Z"}'`,
   )
 
   await shop.start('ledger', {
@@ -206,28 +211,6 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   await shop.cli('dead-letters', 'redrive', '--code', 'HF_MESSAGE_INVALID', '--yes')
 
   assert.deepEqual(await shop.seen(5), { a: [1, 2], b: [0, 2], c: [2] })
-})
-
-test('an oversized message becomes a dead letter with its position (kafka-compressed-batch-exhausts-memory)', async () => {
-  await using shop = await deploy('oversized')
-  const send = (key: string, megabytes: number, count = 1) => {
-    const message = { topic: `${shop.name}.in`, key, value: 'x'.repeat(megabytes * 1e6) }
-    return producer.send({ compression: 'zstd', messages: upTo(count).map(() => message) })
-  }
-  await send('a', 150)
-  await send('b', 9)
-  for (const key of ['b', 'c']) await write(shop, key, [1])
-  await send('d', 40, 2)
-  await write(shop, 'c', [2])
-  await shop.start('ledger')
-
-  await shop.waitForError(/HF_BROKER_DATA_LOST.*the 2 messages from offset 4 on exceed/)
-  assert.deepEqual(await shop.seen(1), { c: [1] })
-  const dead = "hf.outbox where due_at = 'infinity' and length(payload::text) < 1000"
-  for (const offset of [0, 1])
-    assert.equal(await shop.count(`${dead} and last_error ~ 'offset ${offset},.*exceeds'`), 1)
-  await resume(shop)
-  assert.deepEqual(await shop.seen(2), { c: [1, 2] })
 })
 
 test("'latest' is fixed once for all partitions, even if the group loses its offsets (kafkajs#186, platformatic#267)", async () => {
@@ -381,10 +364,14 @@ test('an aborted transaction that spans several fetches is skipped between commi
 test('retention may delete messages that are older than a subscription that has not started', async () => {
   await using shop = await deploy('history')
   await write(shop, 'a', [1, 2, 3])
-  // The first instance stores the positions, but cannot move them.
-  await shop.start('ledger', {
-    consume: () => Promise.reject(new HoldfastError('HF_DB_UNREACHABLE', { detail: 'injected' })),
-  })
+  // A background process stores the positions, but does not read.
+  shop.environment['HOLDFAST_ROLE'] = 'background'
+  await shop.start('ledger')
+  delete shop.environment['HOLDFAST_ROLE']
+  assert.equal(
+    await shop.count("hf.kafka_position where topic = 'history.in' and next_offset = 0"),
+    1,
+  )
   await shop.stop()
   await admin.deleteRecords({
     topics: [{ name: 'history.in', partitions: [{ partition: 0, offset: 2n }] }],
@@ -409,7 +396,9 @@ test('a sharded consumer drops the messages that it reads again after its bucket
     await waitUntil(
       'the position is at the end',
       async () =>
-        (await shop.count(`hf.kafka_position where next_offset = ${n * keys.length}`)) === 1,
+        (await shop.count(
+          `hf.kafka_position where next_offset = ${n * keys.length} and ${NOTHING_WAITS}`,
+        )) === 1,
     )
   }
   await consumeStep(1)
@@ -434,8 +423,8 @@ test('a sharded consumer drops the messages that it reads again after its bucket
 
 test('a backlog continues after a slow handler and a rebalance (platformatic#228, kafkajs#1053)', async () => {
   await using shop = await deploy('backlog', 2)
-  await write(shop, 'a', upTo(500))
-  await write(shop, 'b', upTo(500), 1)
+  await write(shop, 'a', upTo(250))
+  await write(shop, 'b', upTo(250), 1)
   const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const consume = async ({ n }: Step): Promise<void> => {
     if (n !== 100) return
@@ -445,10 +434,16 @@ test('a backlog continues after a slow handler and a rebalance (platformatic#228
   await shop.start('ledger', { consume })
   await entered.promise
   await shop.start('ledger')
+  const groupId = 'holdfast-backlog.ledger.backlog.in'
+  await waitUntil('both instances are in the group', async () => {
+    const groups = await admin.describeGroups({ groups: [groupId] })
+    return groups.get(groupId)?.members.size === 2
+  })
+  await write(shop, 'a', upTo(500).slice(250))
+  await write(shop, 'b', upTo(500).slice(250), 1)
   await waitUntil(
-    'both instances have started the same messages',
-    async () =>
-      (await shop.count('hf.kafka_position where attempts > 1')) > 0 || (await shop.count()) > 500,
+    'the readers have passed the slow messages',
+    async () => (await shop.count('hf.kafka_position where next_offset = 500')) === 2,
   )
   released.resolve()
 
@@ -475,8 +470,9 @@ test('a database that loses its last commits consumes those messages again, in o
   await write(shop, 'a', [1, 2])
   await shop.start('ledger')
   await waitUntil(
-    'the position has moved',
-    async () => (await shop.count('hf.kafka_position where next_offset = 2')) === 1,
+    'the position has moved, and nothing waits',
+    async () =>
+      (await shop.count(`hf.kafka_position where next_offset = 2 and ${NOTHING_WAITS}`)) === 1,
   )
   await shop.ledger.query(
     'delete from seen; delete from hf.inbox; update hf.kafka_position set next_offset = 0, leader_epoch = -1',
@@ -490,10 +486,10 @@ test('an idle partition notices a rewound position, and a new messageId repeats 
   await using shop = await deploy('rewound')
   const waitForEnd = async (end: number): Promise<void> =>
     waitUntil(
-      'the position is at the end',
+      'the position is at the end, and nothing waits',
       async () =>
         (await shop.count(
-          `hf.kafka_position where next_offset = ${end} and end_offset = ${end}`,
+          `hf.kafka_position where next_offset = ${end} and end_offset = ${end} and ${NOTHING_WAITS}`,
         )) === 1,
     )
   await write(shop, 'a', [1, 2])
@@ -521,6 +517,25 @@ test('a topic cannot be consumed under a new name', async () => {
   )
 })
 
+test('the events of one fetch reach all partitions in one produce request', async (context) => {
+  await using shop = await deploy('produce')
+  await shop.start('orders,ledger')
+  const send = context.mock.method(Producer.prototype, 'send')
+
+  await shop.send(
+    'placed',
+    upTo(40).map((n) => ({ key: `k${n}`, n })),
+  )
+
+  await shop.seen(40)
+  assert.deepEqual(
+    send.mock.calls.map(
+      ({ arguments: [{ messages }] }) => new Set(messages.map((each) => each.partition)).size,
+    ),
+    [PARTITIONS],
+  )
+})
+
 test('a record that Kafka rejects fails alone', async () => {
   await using shop = await deploy('rejected')
   await createTopic('rejected.out', 1, { 'cleanup.policy': 'compact' })
@@ -541,7 +556,7 @@ test('a record that Kafka rejects fails alone', async () => {
   )
 })
 
-test('a principal is derived after the earlier messages of its key, and a parked message has its tenant', async (context) => {
+test('a principal is derived after the earlier messages of its key, and a waiting message has its tenant', async (context) => {
   await using shop = await deploy('tenants')
   const { billing } = declareShop('tenants')
   const own = contract(
@@ -574,7 +589,7 @@ test('a principal is derived after the earlier messages of its key, and a parked
       ],
     },
   )
-  await write(shop, 'a', [1, 2, 3])
+  await write(shop, 'a', [1, 2])
   const running = await serve(
     system('tenants', { services: [ledger], external: [external(billing)] }),
     { environment: shop.environment },
@@ -582,9 +597,10 @@ test('a principal is derived after the earlier messages of its key, and a parked
   context.after(async () => running.drain())
 
   assert.deepEqual(await shop.seen(2), { t0: [1], t1: [2] })
+  await write(shop, 'a', [3])
   await waitUntil(
-    'it is parked',
-    async () => (await shop.count("hf.outbox where headers ->> 'account' like '%t2'")) === 1,
+    'it waits',
+    async () => (await shop.count("hf.waiting_event where account like '%t2'")) === 1,
   )
 })
 

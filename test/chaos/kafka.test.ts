@@ -11,6 +11,7 @@ import { glob, truncate } from 'node:fs/promises'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin } from '@platformatic/kafka'
+import { Pool } from 'pg'
 import { waitUntil } from '../support/broker-rig.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
@@ -93,6 +94,10 @@ async function runChaos(shop: Deployment): Promise<void> {
   await using resources = new AsyncDisposableStack()
   shop.environment['HOLDFAST_PUBLIC_TIMEOUT_MS'] = '60000'
   await shop.start('orders')
+  const orders = resources.adopt(
+    new Pool({ connectionString: shop.environment['DATABASE_URL_ORDERS'] }).on('error', () => {}),
+    async (pool) => pool.end(),
+  )
   const consumers = [0, 1, 2].map(() =>
     resources.adopt(new Instance(shop), async (each) => each.stop('SIGKILL')),
   )
@@ -107,10 +112,10 @@ async function runChaos(shop: Deployment): Promise<void> {
   }
   const waitForAcknowledgments = async (): Promise<void> =>
     poll('Kafka has acknowledged every event', async () => {
-      const ids = shop.telemetry.flatMap((each) =>
-        each.type === 'event.delivered' ? [each.id] : [],
+      const unsent = await orders.query(
+        'select from hf.outbox union all select from hf.waiting_event limit 1',
       )
-      return new Set(ids).size === 2 * KEYS_PER_EVENT * n
+      return unsent.rowCount === 0
     })
   for (let round = 0; round < ROUNDS; round += 1) {
     const [paused, killed, restarted] = [0, 1, 2].map((each) => consumers[(round + each) % 3])

@@ -108,7 +108,7 @@ export async function audit(
     (select coalesce(sum(quantity), 0) from reservations r where r.sku = stock.sku and status = 'sold')`
   assert.deepEqual(await lines('inventory', 'sku', mismatched), [], 'the stock balances')
   assert.deepEqual(
-    await lines('orders', 'id', `from hf.outbox where due_at = 'infinity'`),
+    await lines('orders', 'event_id', `from hf.waiting_event where status in ('parked', 'failed')`),
     [],
     'there is no dead letter',
   )

@@ -9,7 +9,9 @@ import { injectBug } from '../injected-bugs/inject.ts'
 /** One step for each table, as the locks would otherwise add up. A holding table changes with its original. */
 const MIGRATION = [
   '-- holdfast:no-transaction',
-  `begin; ${addColumn('outbox')} ${addColumn('move_outbox')} commit;`,
+  ...['outbox', 'waiting_event'].map(
+    (table) => `begin; ${addColumn(table)} ${addColumn(`move_${table}`)} commit;`,
+  ),
   ...['inbox', 'lease', 'saga', 'saga_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
@@ -43,6 +45,8 @@ injectBug({
     ),
     patch('execution/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
     patch('execution/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
+    patch('execution/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
+    patch('execution/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
     patch('features/jobs/enqueue.ts', 'insert into hf.job as job (', '$&build, '),
     patch(
       'features/jobs/enqueue.ts',

@@ -99,13 +99,10 @@ export async function operate({ environment }: Databases, ...args: string[]): Pr
   return out
 }
 
-/** Redrives the dead letters that a frozen tenant has left, and asserts that all work has taken effect once. */
+/** Asserts that all work has taken effect once. */
 export async function assertSettled(
-  databases: Databases,
+  { read }: Databases,
   tenants: readonly Tenant[],
 ): Promise<void> {
-  const { read } = databases
-  if ((await read('wallets', `select from hf.outbox where due_at = 'infinity'`)).length > 0)
-    await operate(databases, 'dead-letters', 'redrive', '--yes')
   await assertNothingLostOrLeaked(read, tenants, { maySagasBeCanceled: false })
 }

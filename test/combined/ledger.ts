@@ -22,6 +22,9 @@ import {
 } from './contracts.ts'
 import { durability } from './profile.ts'
 
+/** Faults can keep a tenant frozen for long, and its events must arrive soon afterwards. */
+const RETRY = { maxAttempts: 1_000, maxDelay: '5s' } as const
+
 /** The subscriber does not book this deposit, so the reconciliation must. */
 export const FORGOTTEN_ID = 'deposit-0'
 
@@ -55,15 +58,19 @@ export const ledgerService = service(ledger, database, {
   tenancy: { role: TENANT_ROLE, withoutTenant: ['bookings', 'bookMissing', 'history'] },
   streams: [account],
   subscriptions: [
-    subscribe(wallets.changed, async ({ tx, streams, event: data }) => {
-      await failIfFrozen(tx)
-      await streams.append(
-        account,
-        STREAM_ID,
-        { type: 'entered', data },
-        { expectedVersion: 'any' },
-      )
-    }),
+    subscribe(
+      wallets.changed,
+      async ({ tx, streams, event: data }) => {
+        await failIfFrozen(tx)
+        await streams.append(
+          account,
+          STREAM_ID,
+          { type: 'entered', data },
+          { expectedVersion: 'any' },
+        )
+      },
+      { retry: RETRY },
+    ),
     subscribe(
       wallets.deposited,
       async ({ tx, event: { id, cents } }) => {
@@ -74,7 +81,7 @@ export const ledgerService = service(ledger, database, {
           cents,
         ])
       },
-      { concurrency: 4 },
+      { concurrency: 4, retry: RETRY },
     ),
   ],
   handlers: {

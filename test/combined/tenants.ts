@@ -112,8 +112,7 @@ export class Tenant {
 
   /** While a tenant is frozen, its events fail, and its sagas are slow and then fail at a call. */
   async setFrozen(isFrozen: boolean): Promise<void> {
-    // The ledger must accept the events before the wallets redrive them.
-    for (const service of isFrozen ? ['wallets', 'ledger'] : ['ledger', 'wallets'])
+    for (const service of ['wallets', 'ledger'])
       await this.#send(service, {
         method: 'PUT',
         path: `/${service}/frozen`,

@@ -221,7 +221,6 @@ export function declareWallets(release: Release): Service {
       },
       async freeze({ tx, input }) {
         await setFrozen(tx, input)
-        if (!input.isFrozen) await tx.query('select redrive_events()')
       },
       async overview({ tx }) {
         const { rows } = await tx.query<{ id: string; status: string }>('select * from payout')

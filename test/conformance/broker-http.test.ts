@@ -10,6 +10,7 @@ for (const mode of ['structured', 'binary'] as const) {
   defineBrokerSuite({
     name: `HTTP push, ${mode}`,
     subscriptionOptions: { contentMode: mode },
+    storesMessages: false,
     createBroker: (rig) => ({
       createBroker: httpPush,
       countStored: async () => 0,

@@ -1,5 +1,5 @@
 /**
- * Runs the broker conformance suite against Kafka, with both broker and end-to-end acknowledgment.
+ * Runs the broker conformance suite against Kafka.
  */
 import { after, before } from 'node:test'
 import { Consumer } from '@platformatic/kafka'
@@ -44,11 +44,4 @@ function createTestBroker(rig: Rig): TestBroker {
   }
 }
 
-for (const ack of ['broker', 'end-to-end'] as const) {
-  defineBrokerSuite({
-    name: `Kafka, ${ack}`,
-    subscriptionOptions: { ack },
-    hasSizeLimit: false,
-    createBroker: createTestBroker,
-  })
-}
+defineBrokerSuite({ name: 'Kafka', hasSizeLimit: false, createBroker: createTestBroker })

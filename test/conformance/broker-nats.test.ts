@@ -1,6 +1,5 @@
 /**
- * Runs the broker conformance suite against NATS JetStream, with both broker and end-to-end
- * acknowledgment.
+ * Runs the broker conformance suite against NATS JetStream.
  */
 import { after, before } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -43,10 +42,4 @@ function createTestBroker(): TestBroker {
   }
 }
 
-for (const ackMode of ['broker', 'end-to-end'] as const) {
-  defineBrokerSuite({
-    name: `NATS, ${ackMode}`,
-    subscriptionOptions: { ack: ackMode },
-    createBroker: createTestBroker,
-  })
-}
+defineBrokerSuite({ name: 'NATS', createBroker: createTestBroker })

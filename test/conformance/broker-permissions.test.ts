@@ -29,14 +29,10 @@ interface Shop extends AsyncDisposable {
   placeOrder(): Promise<void>
 }
 
-async function startShop(
-  variable: string,
-  url: string,
-  ack: 'broker' | 'end-to-end',
-): Promise<Shop> {
+async function startShop(variable: string, url: string): Promise<Shop> {
   const telemetry: TelemetryEvent[] = []
   const credentials = USERS.map((user) => [`${variable}_${user.toUpperCase()}`, urlOf(url, user)])
-  const running = await serve(accessSystem({ ack }), {
+  const running = await serve(accessSystem(), {
     environment: {
       PORT: '0',
       DATABASE_URL: await freshPostgresUrl(),
@@ -121,7 +117,7 @@ async function attackRedis(url: string, shop: Shop): Promise<void> {
   const login = (user: string): RedisConnection => new RedisConnection(new URL(urlOf(url, user)))
   const [orders, ledger] = [login('orders'), login('ledger')]
   const [own, other] = ['holdfast-shop:orders>ledger:0', 'holdfast-shop:payments>ledger:0']
-  const fields = ['*', 'type', '', 'to', '', 'body', FORGED]
+  const fields = ['*', 'type', '', 'body', FORGED]
   const script = `return redis.call('XADD', unpack(ARGV))`
   const denied = /NOPERM|can't (?:access|run)|ACL/
   try {
@@ -132,7 +128,7 @@ async function attackRedis(url: string, shop: Shop): Promise<void> {
     await assert.rejects(orders.command('XRANGE', other, '-', '+'), denied)
     await assert.rejects(orders.command('FLUSHALL'), denied)
     await assert.rejects(
-      orders.subscribe('holdfast-shop:replies:payments:1', () => {}),
+      orders.subscribe(other, () => {}),
       denied,
     )
     await orders.command('XADD', own, ...fields)
@@ -143,31 +139,29 @@ async function attackRedis(url: string, shop: Shop): Promise<void> {
   }
 }
 
-for (const ack of ['broker', 'end-to-end'] as const) {
-  test(`NATS with ${ack} acknowledgment delivers events and refuses forged ones`, async (context) => {
-    const cluster = await startNats()
-    context.after(() => cluster.stop())
-    const [url = ''] = cluster.urls
-    await using shop = await startShop('HOLDFAST_NATS_URL', url, ack)
+test('NATS delivers events and refuses forged ones', async (context) => {
+  const cluster = await startNats()
+  context.after(() => cluster.stop())
+  const [url = ''] = cluster.urls
+  await using shop = await startShop('HOLDFAST_NATS_URL', url)
 
-    await shop.placeOrder()
+  await shop.placeOrder()
 
-    assert.doesNotMatch(cluster.server('n0').output, /Violation/)
-    await attackNats(url, shop)
-  })
+  assert.doesNotMatch(cluster.server('n0').output, /Violation/)
+  await attackNats(url, shop)
+})
 
-  test(`Redis with ${ack} acknowledgment delivers events and refuses forged ones`, async (context) => {
-    const server = await RedisServer.start()
-    context.after(() => server.stop())
-    for (const user of USERS)
-      await server.command('ACL', 'SETUSER', user, 'on', `>secret-${user}`, '+@all', '~*')
-    for (const line of generateRedisPermissions(accessSystem()).split('\n'))
-      await server.command(...line.split(' '))
-    await using shop = await startShop('HOLDFAST_REDIS_URL', server.url, ack)
+test('Redis delivers events and refuses forged ones', async (context) => {
+  const server = await RedisServer.start()
+  context.after(() => server.stop())
+  for (const user of USERS)
+    await server.command('ACL', 'SETUSER', user, 'on', `>secret-${user}`, '+@all', '~*')
+  for (const line of generateRedisPermissions(accessSystem()).split('\n'))
+    await server.command(...line.split(' '))
+  await using shop = await startShop('HOLDFAST_REDIS_URL', server.url)
 
-    await shop.placeOrder()
+  await shop.placeOrder()
 
-    assert.deepEqual(await server.command('ACL', 'LOG'), [])
-    await attackRedis(server.url, shop)
-  })
-}
+  assert.deepEqual(await server.command('ACL', 'LOG'), [])
+  await attackRedis(server.url, shop)
+})

@@ -1,12 +1,12 @@
 /**
- * Runs the broker conformance suite against Redis Streams, with both broker and end-to-end
- * acknowledgment, and tests behavior that is specific to Redis.
+ * Runs the broker conformance suite against Redis Streams, and tests behavior that is specific to Redis.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { serve } from 'holdfast/node'
 import type { ReceivedMessage } from '../../packages/holdfast/src/events/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import {
@@ -16,7 +16,9 @@ import {
 } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { RedisQueues } from '../../packages/holdfast/src/adapters/redis/queues.ts'
 import { redis } from '../../packages/holdfast/src/adapters/redis/redis.ts'
+import { accessSystem } from '../support/access-system.ts'
 import { type TestBroker, EDGE, failureOfStart } from '../support/broker-rig.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { RedisServer } from '../support/redis-server.ts'
 import { defineBrokerSuite, STORED_MESSAGES_MAX } from './broker-suite.ts'
@@ -54,13 +56,7 @@ function createTestBroker(): TestBroker {
   }
 }
 
-for (const ackMode of ['broker', 'end-to-end'] as const) {
-  defineBrokerSuite({
-    name: `Redis, ${ackMode}`,
-    subscriptionOptions: { ack: ackMode },
-    createBroker: createTestBroker,
-  })
-}
+defineBrokerSuite({ name: 'Redis', createBroker: createTestBroker })
 
 test('M2, M3: a message goes to one consumer at a time and is redelivered before the next message', async () => {
   const bounds = { prefix: 'hands', service: 'inventory', messagesMax: 10, bytesMax: 1_000 }
@@ -89,22 +85,38 @@ test('M2, M3: a message goes to one consumer at a time and is redelivered before
   }
 })
 
-test('S2: a server that can lose acknowledged messages is rejected as misconfigured', async () => {
-  const lossyConfigs = [
-    [['--appendonly', 'no'], /loses acknowledged messages on restart/],
-    [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /evicts data when it is full/],
-  ] as const
-  for (const [settings, expectedMessage] of lossyConfigs) {
-    const lossyServer = await RedisServer.start(settings)
-    try {
-      const failure = await failureOfStart(redis({ url: lossyServer.url }))
+test('S2: a server without an append-only file is rejected, unless data loss is accepted', async (context) => {
+  const volatile = await RedisServer.start(['--appendonly', 'no'])
+  context.after(() => volatile.stop())
 
-      assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
-      assert.match(failure.message, expectedMessage)
-    } finally {
-      await lossyServer.stop()
-    }
-  }
+  const failure = await failureOfStart(redis({ url: volatile.url }))
+
+  assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
+  assert.match(failure.message, /loses acknowledged messages on restart/)
+  const running = await serve(accessSystem(), {
+    environment: {
+      PORT: '0',
+      DATABASE_URL: await freshPostgresUrl(),
+      HOLDFAST_REDIS_URL: volatile.url,
+      HOLDFAST_BROKER_ACCEPT_DATA_LOSS: 'true',
+    },
+  })
+  await running.drain()
+})
+
+test('S2: a server that evicts data is rejected, even if data loss is accepted', async (context) => {
+  const cache = await RedisServer.start([
+    '--maxmemory',
+    '50mb',
+    '--maxmemory-policy',
+    'allkeys-lru',
+  ])
+  context.after(() => cache.stop())
+
+  const failure = await failureOfStart(redis({ url: cache.url, acceptDataLoss: true }))
+
+  assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
+  assert.match(failure.message, /evicts data when it is full/)
 })
 
 test('the error for an unreachable server includes its address but not its password', async () => {

@@ -1,17 +1,16 @@
 /**
- * Conformance suite for the `Broker` and `Queues` interfaces. Every broker must pass it in every
- * acknowledgment mode.
+ * Conformance suite for the `Broker` and `Queues` interfaces. Every broker must pass it.
  *
  * Each test runs a complete event edge: an outbox, a relay, the broker, an inbox and two databases.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { redrive } from '../../packages/holdfast/src/events/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import {
   byKey,
+  countPending,
   type TestBroker,
   EDGE,
   createMessage,
@@ -19,12 +18,13 @@ import {
   type RigOptions,
   waitUntil,
 } from '../support/broker-rig.ts'
-import { byLevel } from '../support/level.ts'
 
 /** A broker to test, with the subscription options to test it with. */
 export interface BrokerUnderTest {
   readonly name: string
-  readonly subscriptionOptions: SubscriptionOptions
+  readonly subscriptionOptions?: SubscriptionOptions
+  /** False if the consumer itself acknowledges a message. @defaultValue true */
+  readonly storesMessages?: boolean
   /** False if only its retention limits what the broker stores. @defaultValue true */
   readonly hasSizeLimit?: boolean
   /** Creates an empty broker between the two test services. */
@@ -50,11 +50,12 @@ const WAITING_LOCKS_SQL = `select 1 from pg_locks join pg_database on pg_databas
 export function defineBrokerSuite({
   name,
   subscriptionOptions,
+  storesMessages = true,
   hasSizeLimit = true,
   createBroker,
 }: BrokerUnderTest): void {
   const withFixture = async (
-    overrides: Pick<RigOptions, 'consume'>,
+    overrides: RigOptions,
     work: (rig: Rig) => Promise<void>,
   ): Promise<void> => {
     const rig = await Rig.start(createBroker, { ...overrides, ...subscriptionOptions })
@@ -71,7 +72,7 @@ export function defineBrokerSuite({
         await rig.emit('placed', buildSteps(40))
 
         await waitUntil('all events are consumed', async () => (await rig.count()) >= 120)
-        await waitUntil('the outbox is empty', async () => (await rig.outboxRows()).length === 0)
+        await waitUntil('the outbox is empty', async () => (await rig.countUnsent()) === 0)
         await waitUntil(
           'the broker is empty',
           async () => (await rig.testBroker.countStored()) === 0,
@@ -80,7 +81,7 @@ export function defineBrokerSuite({
       })
     })
 
-    test('R1: the outbox or the broker retains a message until its effect is committed', async () => {
+    test('R1: the outbox, the broker or the work queue retains a message until its effect is committed', async () => {
       await withFixture({}, async (rig) => {
         const { database } = rig.inventory
         const [locked, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
@@ -97,7 +98,9 @@ export function defineBrokerSuite({
             async () => (await database.query(WAITING_LOCKS_SQL)).rows.length > 0,
           )
 
-          assert.ok((await rig.outboxRows()).length + (await rig.testBroker.countStored()) >= 1)
+          // An event moves in this order, so it cannot pass between two of the counts.
+          const unread = (await rig.countUnsent()) + (await rig.testBroker.countStored())
+          assert.ok(unread + (await countPending(database)) >= 1)
         } finally {
           release.resolve()
           await lockHolder
@@ -127,9 +130,7 @@ export function defineBrokerSuite({
       })
     })
 
-    // With broker acknowledgment, the broker stores unconsumed messages, so the test can count
-    // them.
-    if (subscriptionOptions.ack === 'broker')
+    if (storesMessages)
       test('a message that is sent twice is stored once if the broker guarantees deduplication', async () => {
         await withFixture({}, async (rig) => {
           await rig.stopConsumer()
@@ -167,12 +168,12 @@ export function defineBrokerSuite({
       const consume = ({ key, n }: { key: string; n: number }): void => {
         if (isPoison && key === 'b' && n === 2) throw new Error('poison')
       }
-      await withFixture({ consume }, async (rig) => {
+      await withFixture({ consume, retry: ['10ms'] }, async (rig) => {
         await rig.emit('placed', buildSteps(3))
-        await waitUntil('the message is dead-lettered', async () => {
-          await rig.retryNow(11)
-          return (await rig.deadLetters()).length === 1
-        })
+        await waitUntil(
+          'the message is dead-lettered',
+          async () => (await rig.deadLetters()).length === 1,
+        )
         await waitUntil('the other events are consumed', async () => (await rig.seen()).length >= 7)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(3), b: [1], c: upTo(3) })
 
@@ -228,8 +229,6 @@ export function defineBrokerSuite({
           )
         let count = 0
         await waitUntil('the broker rejects new messages', async () => {
-          // An end-to-end delivery fails only at its timeout, and the backlog grows until then.
-          if (count > 2 * STORED_MESSAGES_MAX) await pause(byLevel({ push: 250, full: 0 }))
           count += 1
           await rig.emit(
             'placed',
@@ -239,7 +238,7 @@ export function defineBrokerSuite({
         })
         if (hasSizeLimit) {
           assert.ok((await rig.testBroker.countStored()) <= STORED_MESSAGES_MAX)
-          assert.ok((await rig.outboxRows()).length > 0)
+          assert.ok((await rig.countUnsent()) > 0)
         } else
           await waitUntil(
             'the broker stores events',

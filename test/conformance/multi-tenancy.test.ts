@@ -97,7 +97,7 @@ test('a dead letter keeps its principal when it is redriven', { timeout: 120_000
   const { send, database } = await start(t, notesSystem({ onEvent }))
   await send('a', '/notes', { id: 'n1' })
   // Skip the remaining attempts, which would take hours.
-  const exhaust = `update hf.outbox set due_at = 'infinity' where last_error is not null`
+  const exhaust = `update hf.waiting_event set status = 'parked' where status = 'scheduled'`
   await until(async () => (await database.query(exhaust)).rowCount === 1)
 
   isBroken = false

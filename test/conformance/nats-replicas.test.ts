@@ -14,6 +14,7 @@ import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.t
 import type { ReceivedMessage } from '../../packages/holdfast/src/events/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { hasUnsafeReplication } from '../../packages/holdfast/src/adapters/nats/connection.ts'
 import { NatsQueues } from '../../packages/holdfast/src/adapters/nats/queues.ts'
 import { EDGE, waitUntil } from '../support/broker-rig.ts'
 import { eventSystem } from '../support/event-world.ts'
@@ -36,8 +37,12 @@ const TAKE_MS_MAX = 5_000
 
 let cluster: NatsCluster | undefined
 
-async function openQueues(prefix: string, messagesMax: number): Promise<NatsQueues> {
-  const layout = { prefix, replicas: 3, messagesMax, bytesMax: 16_777_216 }
+async function openQueues(
+  prefix: string,
+  messagesMax: number,
+  acceptDataLoss = true,
+): Promise<NatsQueues> {
+  const layout = { prefix, replicas: 3, messagesMax, bytesMax: 16_777_216, acceptDataLoss }
   const address = { servers: cluster?.urls ?? [], service: 'inventory', connection: {} }
   const queues = new NatsQueues(world, layout, address)
   await queues.open(eventSystem().system.eventEdges.filter(({ name }) => name === EDGE))
@@ -109,6 +114,18 @@ describe('stream replicas', () => {
   })
 
   after(async () => cluster?.stop())
+
+  test('a version whose replicas can lose messages is rejected, unless data loss is accepted', async () => {
+    const version = await withManager(async (_, { info }) => info?.version ?? '')
+    const isUnsafe = hasUnsafeReplication(version)
+
+    if (isUnsafe)
+      await assert.rejects(openQueues('unsafe', 10, false), {
+        code: 'HF_BROKER_MISCONFIGURED',
+        message: /can lose acknowledged messages/,
+      })
+    await (await openQueues('unsafe', 10, isUnsafe)).close()
+  })
 
   test('S5: replicas agree on a message that is put twice, even if one was killed in between', async () => {
     const queues = await openQueues('twice', 1_000)

@@ -9,22 +9,17 @@ import { connect, type NatsConnection } from '@nats-io/transport-node'
 import type { BrokerFactory } from '../../packages/holdfast/src/events/index.ts'
 import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { nodeClock } from '../../packages/holdfast/src/base/world/index.ts'
 import {
   connectNats,
   isUnsupportedVersion,
 } from '../../packages/holdfast/src/adapters/nats/connection.ts'
 import { nats, type NatsOptions } from '../../packages/holdfast/src/adapters/nats/nats.ts'
-import { NatsQueues } from '../../packages/holdfast/src/adapters/nats/queues.ts'
 import { byKey, failureOfStart, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 
 const clusters: NatsCluster[] = []
-const noNetwork = {
-  send: () => Promise.reject(new Error('this test has no network')),
-  listen: () => Promise.reject(new Error('this test has no network')),
-}
 
 async function startServer(args?: readonly string[]): Promise<NatsCluster> {
   const cluster = await NatsCluster.start(1, args)
@@ -76,7 +71,7 @@ describe('NATS startup and recovery', () => {
   test('three replicas need three servers', async () => {
     const { urls } = await startServer()
 
-    const failure = await expectStartFailure({ servers: urls, replicas: 3 })
+    const failure = await expectStartFailure({ servers: urls, replicas: 3, acceptDataLoss: true })
 
     assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
     assert.match(failure.message, /3 replicas.*replicas > 1 not supported/)
@@ -141,24 +136,6 @@ describe('NATS startup and recovery', () => {
     }
   })
 
-  test("consumer acknowledgments use the connection's inboxPrefix, which may be the only one it can subscribe to", async () => {
-    const { urls } = await startServer()
-    const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
-    const layout = { prefix: 'own', replicas: 1, messagesMax: 10, bytesMax: 1_000 }
-    const connection = { inboxPrefix: '_MINE' }
-    const queues = new NatsQueues(world, layout, { servers: urls, service: 'own', connection })
-    try {
-      await queues.open([])
-
-      assert.match(
-        queues.listen(() => {}),
-        /^_MINE\./,
-      )
-    } finally {
-      await queues.close()
-    }
-  })
-
   test('a stalled consumer is recreated without losing or duplicating events', async () => {
     const { urls } = await startServer()
     const idle = { countStored: async () => 0, interrupt: async () => {} }
@@ -169,9 +146,7 @@ describe('NATS startup and recovery', () => {
       const world = { ...serviceContext.world, clock }
       return nats({ servers: urls, prefix: 'still' })({ ...serviceContext, world })
     }
-    const rig = await Rig.start(() => ({ createBroker: createFastClockBroker, ...idle }), {
-      ack: 'broker',
-    })
+    const rig = await Rig.start(() => ({ createBroker: createFastClockBroker, ...idle }))
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     const done = new AbortController()
     try {
@@ -205,7 +180,7 @@ describe('NATS startup and recovery', () => {
     const idle = { countStored: async () => 0, interrupt: async () => {} }
     const name = 'over-orders-inventory'
     const createBroker = nats({ servers: urls, prefix: 'over' })
-    const rig = await Rig.start(() => ({ createBroker, ...idle }), { ack: 'broker' })
+    const rig = await Rig.start(() => ({ createBroker, ...idle }))
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     const manager = await jetstreamManager(connection)
     try {
@@ -231,32 +206,20 @@ describe('NATS startup and recovery', () => {
     }
   })
 
-  test('with end-to-end acknowledgment, deleting a stream and its messages loses no events', async () => {
+  test('a deleted stream is created again, and later events are delivered', async () => {
     const { urls } = await startServer()
     const idle = { countStored: async () => 0, interrupt: async () => {} }
     const createBroker = nats({ servers: urls, prefix: 'gone' })
-    const rig = await Rig.start(() => ({ createBroker, ...idle }), { ack: 'end-to-end' })
+    const rig = await Rig.start(() => ({ createBroker, ...idle }))
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     try {
-      await rig.stopConsumer()
+      await (await jetstreamManager(connection)).streams.delete('gone-orders-inventory')
       await rig.emit(
         'placed',
         [1, 2, 3].map((n) => ({ key: 'a', n })),
       )
-      const manager = await jetstreamManager(connection)
-      const name = 'gone-orders-inventory'
-      await waitUntil(
-        'the broker has stored the events',
-        async () => (await manager.streams.info(name)).state.messages > 0,
-      )
 
-      await manager.streams.delete(name)
-      await rig.startConsumer()
-
-      await waitUntil('all events are consumed', async () => {
-        await rig.retryNow()
-        return (await rig.count()) >= 3
-      })
+      await waitUntil('all events are consumed', async () => (await rig.count()) >= 3)
       assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
     } finally {
       await connection.close()

@@ -69,7 +69,7 @@ const insert = (database: Database, id: string): Promise<unknown> =>
   )
 
 const fetchEvents = (database: Database) =>
-  deleteAndFetch(database, { edge: 'a>b', partitions: [0] }, { limit: 9, skips: [], delivered: [] })
+  deleteAndFetch(database, { edge: 'a>b', partitions: [0] }, { limit: 9, delivered: [] })
 
 const untilAcknowledged = (write: () => Promise<unknown>): Promise<void> =>
   waitFor('a write succeeds', async () => (await outcomeOf(write())) === 'acknowledged')

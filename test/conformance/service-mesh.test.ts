@@ -7,8 +7,7 @@ import { httpNetwork } from 'holdfast/node'
 import { meshNetwork } from '../../packages/holdfast/src/adapters/mesh/mesh-network.ts'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { MeshConfig } from '../../packages/holdfast/src/host/index.ts'
-import { decideRetry } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
-import { nodeRandom } from '../../packages/holdfast/src/base/world/index.ts'
+import { isOutage } from '../../packages/holdfast/src/events/delivery/failures.ts'
 import { ask } from '../support/tls-rig.ts'
 
 const ISTIO: MeshConfig = {
@@ -83,5 +82,5 @@ test('the header is not accepted from another address, but the service can reach
 test('an event is not dead-lettered while the consumer rejects its producer', () => {
   const rejected = new HoldfastError('HF_PEER_UNAUTHENTICATED', { detail: 'not the sidecar' })
 
-  assert.equal(decideRetry(rejected, 100, nodeRandom).kind, 'unreachable')
+  assert.ok(isOutage(rejected))
 })

@@ -22,9 +22,8 @@ import {
 } from 'holdfast/node'
 import { Client } from 'pg'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
-import { responseToError } from '../../packages/holdfast/src/events/broker/http-push.ts'
-import { decideRetry } from '../../packages/holdfast/src/events/relay/retry-policy.ts'
-import { nodeRandom } from '../../packages/holdfast/src/base/world/index.ts'
+import { assertAcknowledged } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { isOutage } from '../../packages/holdfast/src/events/delivery/failures.ts'
 import {
   accessSystem,
   cloudEvent,
@@ -110,18 +109,16 @@ async function readLog(url: string): Promise<string[]> {
   return rows.map(({ entry }) => entry)
 }
 
-const decide = (status: number) => {
-  const response = {
+const acknowledge = (status: number) => () =>
+  assertAcknowledged({ edge: 'a>b' }, 'b', {
     status,
     headers: { 'content-type': 'text/plain' },
     body: Buffer.from('RBAC: access denied'),
-  }
-  return decideRetry(responseToError({ edge: 'a>b' }, 'b', response), 1_000, nodeRandom).kind
-}
+  })
 
 test("a mesh's 403 without problem details never counts toward a dead letter", () => {
-  assert.equal(decide(403), 'unreachable')
-  assert.notEqual(decide(400), 'unreachable')
+  assert.throws(acknowledge(403), isOutage)
+  assert.throws(acknowledge(400), (error) => !isOutage(error))
 })
 
 async function startHost(environment: Readonly<Record<string, string>>) {

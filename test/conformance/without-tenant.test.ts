@@ -175,7 +175,7 @@ test('T4: an event without a tenant fails its subscription and is kept', async (
 
   assert.equal(await shop.deliver('e1', 'nobody'), 200)
 
-  const failed = 'select from hf.outbox where last_error is not null'
+  const failed = 'select from hf.waiting_event where failures > 0'
   await eventually(async () => (await shop.db.query(failed)).rowCount === 1)
   assert.ok(shop.hasLogged("'billing.settled' ran a statement without a tenant"))
 })

@@ -7,6 +7,8 @@ import { test } from 'node:test'
 import { edge } from 'holdfast'
 import vectors from '../../docs/reference/wire-vectors.json' with { type: 'json' }
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
+import { EdgeSender } from '../../packages/holdfast/src/events/delivery/edge-sender.ts'
 import {
   readBinary,
   readEnvelope,
@@ -21,6 +23,7 @@ import {
 import { ServiceIdentities } from '../../packages/holdfast/src/policy/index.ts'
 import { readDeadlineMs } from '../../packages/holdfast/src/rpc/protocol/headers.ts'
 import { readKey, writeKey } from '../../packages/holdfast/src/rpc/protocol/idempotency-key.ts'
+import { createTestContext, eventSystem, manualWorld } from '../support/event-world.ts'
 import { payments } from '../support/payments.ts'
 import { charge, startScripted } from '../support/scripted-server.ts'
 
@@ -73,6 +76,36 @@ test('events match the vectors in each content mode', () => {
     assert.deepEqual(readBinary(binaryHeaders, toBytes(event.data)), envelope)
   }
 })
+
+for (const { name, status, body, done, failed } of vectors.deliveries) {
+  test(`a producer follows the response '${name}'`, async () => {
+    const { system, orders } = eventSystem()
+    const headers = { 'content-type': 'application/problem+json' }
+    const world = manualWorld({
+      send: async () => ({ status, headers, body: body ? toBytes(body) : new Uint8Array() }),
+    })
+    // A sender runs no statement.
+    const context = createTestContext({ system, service: orders }, { world, database: Object() })
+    const [eventEdge] = system.eventEdges
+    assert.ok(eventEdge)
+    const events = ['a', 'a', 'b'].map((key, index) => ({
+      id: `e${index + 1}`,
+      key,
+      payload: null,
+      headers: { event: 'orders.placed', time: '2026-01-01T00:00:00.000Z', traceparent: '' },
+      bytes: 4,
+      ageMs: 0,
+    }))
+
+    const sent = await new EdgeSender(context, httpPush(context), eventEdge).sendBatch(events)
+
+    const failures = sent.endings.filter(({ release }) => release.isFailure)
+    assert.deepEqual(
+      [sent.done.map(({ id }) => id), failures.map(({ event }) => event.id)],
+      [done, failed],
+    )
+  })
+}
 
 const pay = edge(payments, {
   only: ['authorize'],

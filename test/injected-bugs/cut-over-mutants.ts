@@ -33,7 +33,7 @@ export const cutOverMutants: readonly Mutant[] = [
   {
     number: 'M81',
     description: 'held events return to the outbox in any order',
-    patches: [patch('pending-events.ts', ' order by seq', '')],
+    patches: [patch('pending-events.ts', 'from held order by seq', 'from held')],
     killedBy: {
       file: PENDING,
       test: 'E1: events keep their order even if an earlier one was updated last',

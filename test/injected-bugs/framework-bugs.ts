@@ -33,24 +33,24 @@ export const frameworkBugs: readonly Bug[] = [
     'delete-before-send',
     'M5: the relay deletes messages from the outbox before it sends them.',
     {
-      file: 'packages/holdfast/src/events/relay/edge-sender.ts',
-      original: 'const readAtMs = clock.monotonicMs()',
-      replacement: `const readAtMs = clock.monotonicMs()
-    await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
+      file: 'packages/holdfast/src/events/relay/dispatcher.ts',
+      original: 'const skipsAll = followsCrash',
+      replacement: 'const skipsAll = followsCrash; await deleteDelivered(database, edge, messages)',
     },
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
     file: 'packages/holdfast/src/events/consumer/consumer.ts',
-    original: 'const count = await consumeAndReport(delivery, ready)',
-    replacement: 'const count = 0; void consumeAndReport(delivery, ready).catch(() => 0)',
+    original: 'return consume(route(delivery, first), receivedEvents)',
+    replacement: `void consume(route(delivery, first), receivedEvents).catch(() => 0)
+    return new Set(group.map(({ sent }) => sent))`,
   }),
   frameworkBug(
     'failed-key-not-blocked',
     'M6: a failed message does not block later messages with the same ordering key.',
     {
-      file: 'packages/holdfast/src/db/tables/outbox.ts',
-      original: `case when last_error is not null and key <> ''`,
-      replacement: `case when key = ''`,
+      file: 'packages/holdfast/src/execution/outbox/waiting.ts',
+      original: `then 'blocked'`,
+      replacement: `then 'ready'`,
     },
   ),
   frameworkBug('relay-never-polls', 'M7: the relay reads the outbox only when it is notified.', {
@@ -119,9 +119,9 @@ export const frameworkBugs: readonly Bug[] = [
     'dead-letter-on-first-failure',
     'A message is dead-lettered after its first failure.',
     {
-      file: 'packages/holdfast/src/model/limits.ts',
-      original: 'export const DELIVERIES_MAX = 12',
-      replacement: 'export const DELIVERIES_MAX = 1',
+      file: 'packages/holdfast/src/events/delivery/edge-sender.ts',
+      original: `if (kind === 'unknown') return { status: 'ready'`,
+      replacement: `if (kind) return { status: 'parked'`,
     },
   ),
   frameworkBug(

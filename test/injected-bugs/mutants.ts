@@ -38,9 +38,9 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: 'if (needsFullQuery) {',
-        replacement: `for (const { partition, seq } of rows) if (seq !== null) cursors.set(edge + partition, BigInt(seq))
-  if (needsFullQuery) {`,
+        original: '  const isComplete = fetched',
+        replacement: `for (const { partition, seq } of fetched) cursors.set(edge + partition, BigInt(seq))
+  const isComplete = fetched`,
       },
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
@@ -61,23 +61,13 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: 'const COLUMNS = `seq, id,',
-        replacement: 'const COLUMNS = `xmin::text::bigint as xid, seq, id,',
+        original: '(select seq, id,',
+        replacement: '(select xmin::text::bigint as xid, seq, id,',
       },
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: 'order by either.seq limit $3',
-        replacement: 'order by either.xid, either.seq limit $3',
-      },
-      {
-        file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: '  order by due.seq`',
-        replacement: '  order by due.xid, due.seq`',
-      },
-      {
-        file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: '  order by next.seq`',
-        replacement: '  order by next.xid, next.seq`',
+        original: 'order by fetched.seq`',
+        replacement: 'order by fetched.xid, fetched.seq`',
       },
     ],
     killedBy: {
@@ -144,10 +134,10 @@ function totalBytes(`,
     description: 'a message is deleted before it is sent',
     patches: [
       {
-        file: 'packages/holdfast/src/events/relay/edge-sender.ts',
-        original: 'const readAtMs = clock.monotonicMs()',
-        replacement: `const readAtMs = clock.monotonicMs()
-    await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
+        file: 'packages/holdfast/src/events/relay/dispatcher.ts',
+        original: 'const skipsAll = followsCrash',
+        replacement:
+          'const skipsAll = followsCrash; await deleteDelivered(database, edge, messages)',
       },
     ],
     killedBy: {
@@ -161,8 +151,9 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/events/consumer/consumer.ts',
-        original: 'const count = await consumeAndReport(delivery, ready)',
-        replacement: 'const count = 0; void consumeAndReport(delivery, ready).catch(() => 0)',
+        original: 'return consume(route(delivery, first), receivedEvents)',
+        replacement: `void consume(route(delivery, first), receivedEvents).catch(() => 0)
+    return new Set(group.map(({ sent }) => sent))`,
       },
     ],
     killedBy: {
@@ -175,14 +166,44 @@ function totalBytes(`,
     description: 'a message that is waiting for a retry does not block its key',
     patches: [
       {
-        file: 'packages/holdfast/src/db/tables/outbox.ts',
-        original: `case when last_error is not null and key <> ''`,
-        replacement: `case when key = ''`,
+        file: 'packages/holdfast/src/execution/outbox/waiting.ts',
+        original: `then 'blocked'`,
+        replacement: `then 'ready'`,
       },
     ],
     killedBy: {
       file: 'test/core/events/redelivery.test.ts',
-      test: 'a poison message blocks only its key, and is dead-lettered after twelve attempts',
+      test: 'a poison message blocks only its key, and is dead-lettered after its attempts',
+    },
+  },
+  {
+    number: 'M6',
+    description: 'the fetch does not check whether a key has waiting events',
+    patches: [
+      {
+        file: 'packages/holdfast/src/execution/outbox/reader.ts',
+        original: ' as "isBlocked"',
+        replacement: ' and false as "isBlocked"',
+      },
+    ],
+    killedBy: {
+      file: 'test/core/events/order.test.ts',
+      test: 'Q2: later events of a key do not overtake one that waits for a retry',
+    },
+  },
+  {
+    number: 'M6',
+    description: 'events enter and leave the queue without locking their edge',
+    patches: [
+      {
+        file: 'packages/holdfast/src/execution/outbox/waiting.ts',
+        original: 'count(pg_advisory_xact_lock${mode}(',
+        replacement: 'count(greatest(',
+      },
+    ],
+    killedBy: {
+      file: 'test/core/events/waiting.test.ts',
+      test: 'is blocked behind an event that enters meanwhile',
     },
   },
   {

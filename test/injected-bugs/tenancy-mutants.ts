@@ -122,11 +122,17 @@ export const tenancyMutants: readonly Mutant[] = [
   },
   {
     number: 'M49',
-    description: 'a parked event loses its principal',
-    patches: [patch('events/broker/parking.ts', '{ principal: envelope.principal }', '{}')],
+    description: 'a waiting event from a broker loses its principal',
+    patches: [
+      patch(
+        'events/broker/broker-reader.ts',
+        '...attributes,',
+        '...attributes, principal: undefined,',
+      ),
+    ],
     killedBy: {
-      file: 'test/core/events/parking.test.ts',
-      test: 'a parked event keeps its principal',
+      file: 'test/core/events/broker-reader.test.ts',
+      test: 'a waiting event keeps its principal and its account',
     },
   },
 ]

@@ -123,7 +123,8 @@ export class Run {
     await sleep(CHECK_DELAY_MS)
     const options = { maySagasBeCanceled: false, hasOtherTenants: true }
     // The reconciliation can book a deposit before its event arrives, which would then book it again.
-    const pending = `select id from hf.outbox where outbox::text ~ '(${group.map(({ name }) => name).join('|')})\\M'`
+    const pending = `select event from (select outbox::text from hf.outbox union all select waiting_event::text from hf.waiting_event)
+      as events(event) where event ~ '(${group.map(({ name }) => name).join('|')})\\M'`
     await eventually(async () => assert.deepEqual(await read('wallets', pending), []), 5_000)
     await eventually(() => assertNothingLostOrLeaked(read, group, options), 10_000)
     const names = group.map(({ name }) => `'${name}'`).join()

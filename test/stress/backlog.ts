@@ -7,7 +7,7 @@
  * the costs of a long backlog (accumulating dead rows and counting pending ones) appear gradually.
  */
 import { openAt, startStressSystem } from './system.ts'
-import { countOutboxRows, fill, timeUntil } from './drain.ts'
+import { countUndelivered, fill, timeUntil } from './drain.ts'
 
 /** The size of the baseline backlog. */
 const SHORT = 50_000
@@ -79,7 +79,7 @@ async function drain(
     const atEnd = heapMb()
     await running.stop()
     const counting = openAt(running.sourceUrl, 1)
-    const left = await countOutboxRows(counting)
+    const left = await countUndelivered(counting)
     await counting.close()
     return { rate, heapMb: [atStart, atEnd], left }
   } catch (error) {

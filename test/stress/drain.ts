@@ -18,10 +18,10 @@ export async function fill(source: Database, events: number): Promise<void> {
   }
 }
 
-/** Returns the number of rows in the outbox. */
-export async function countOutboxRows(source: Database): Promise<number> {
+/** Returns the number of events in the outbox and on the work queue. */
+export async function countUndelivered(source: Database): Promise<number> {
   const { rows } = await source.query<{ n: number }>(
-    'select count(*)::int as n from hf.outbox',
+    'select ((select count(*) from hf.outbox) + (select count(*) from hf.waiting_event))::int as n',
     [],
     { timeoutMs: 60_000 },
   )

@@ -12,6 +12,7 @@
  */
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/base/world/index.ts'
+import { countUndelivered } from './drain.ts'
 import { openAt, type StressSystem, startStressSystem } from './system.ts'
 import { write, type WriterOptions, type WriteTotals } from './writer.ts'
 
@@ -41,7 +42,7 @@ export interface StressReport {
   readonly duplicates: number
   readonly phantoms: number
   readonly inversions: number
-  /** Events still in the outbox at the end. They also count as lost. */
+  /** Events that are undelivered at the end. They also count as lost. */
   readonly stuck: number
   readonly undelivered: number
   readonly writtenMs: number
@@ -148,13 +149,12 @@ async function withOpenTransactions(
 /** The maximum duration of a run. */
 const HELD_MS_MAX = 3_600_000
 
-/** Waits until the outbox is empty or stalled, and returns the number of remaining rows. */
+/** Waits until delivery has finished or stalled, and returns the number of remaining events. */
 async function waitForDrain(source: Database): Promise<number> {
   let remaining = Infinity
   let changedMs = nodeClock.monotonicMs()
   while (remaining > 0 && nodeClock.monotonicMs() - changedMs < STALL_TIMEOUT_MS) {
-    const { rows } = await source.query<{ n: number }>('select count(*)::int as n from hf.outbox')
-    const now = rows[0]?.n ?? 0
+    const now = await countUndelivered(source)
     if (now !== remaining) changedMs = nodeClock.monotonicMs()
     remaining = now
     await sleep(nodeTimers, 50)

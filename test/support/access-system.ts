@@ -48,17 +48,11 @@ export interface Release {
   readonly only?: readonly ('charge' | 'balance')[] | 'all'
   /** Whether `orders` also calls `balance`. @defaultValue false */
   readonly checksBalance?: boolean
-  readonly ack?: 'broker' | 'end-to-end'
   readonly quota?: { readonly perSecond: number; readonly burst: number }
 }
 
 /** Declares one release of the system. */
-export function accessSystem({
-  only = ['charge'],
-  checksBalance,
-  ack = 'broker',
-  quota,
-}: Release = {}): System {
+export function accessSystem({ only = ['charge'], checksBalance, quota }: Release = {}): System {
   const pay = edge(payments, { deadline: '5s', only })
   const ordersService = service(orders, db, {
     uses: [pay],
@@ -98,7 +92,6 @@ export function accessSystem({
       subscribe(
         each,
         async ({ tx, event: { id } }) => void (await tx.query(LOG, [`${each.name} ${id}`])),
-        { ack },
       ),
     ),
   })

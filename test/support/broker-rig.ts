@@ -163,11 +163,9 @@ export class Rig {
     return (await this.inventory.database.query<Step>(text)).rows
   }
 
-  /** Returns the rows of the emitter's outbox that are addressed to the consumer. */
-  async outboxRows(): Promise<readonly { readonly n: number; readonly error: string | null }[]> {
-    const text = `select (payload ->> 'n')::int as n, last_error as error from hf.outbox where edge = $1 order by seq`
-    return (await this.orders.database.query<{ n: number; error: string | null }>(text, [EDGE]))
-      .rows
+  /** Counts the events of the edge that the emitter still stores. */
+  countUnsent(): Promise<number> {
+    return countPending(this.orders.database)
   }
 
   /** Returns the dead letters of the edge, each with the database that stores it. */
@@ -181,15 +179,9 @@ export class Rig {
     return found.flat()
   }
 
-  /** Makes failed events due now. If `attempts` is given, also sets their attempt count. */
-  async retryNow(attempts?: number): Promise<void> {
-    for (const { database } of [this.orders, this.inventory]) {
-      await database.query(
-        `update hf.outbox set due_at = clock_timestamp(), attempts = coalesce($2, attempts)
-         where edge = $1 and last_error is not null and due_at < 'infinity'`,
-        [EDGE, attempts ?? null],
-      )
-    }
+  /** Makes failed events due now. */
+  async retryNow(): Promise<void> {
+    for (const { database } of [this.orders, this.inventory]) await retryNow(database)
   }
 
   async stop(): Promise<void> {
@@ -216,6 +208,19 @@ export class Rig {
 
 /** The name of the rig's edge. */
 export const EDGE = 'orders>inventory'
+
+/** Counts the events of the edge in the outbox and on the work queue. */
+export async function countPending(database: Database): Promise<number> {
+  const text = `select from hf.outbox where edge = $1 union all select from hf.waiting_event where name = $1`
+  return (await database.query(text, [EDGE])).rowCount
+}
+
+/** Makes the failed events in a database due now. */
+export async function retryNow(database: Database): Promise<void> {
+  await database.query(
+    `update hf.waiting_event set wake_at = clock_timestamp() where status = 'scheduled'`,
+  )
+}
 
 /** Builds a message on the edge, as a relay would pass it to a broker. */
 export function createMessage(n: number, key = ''): Message {

@@ -1,10 +1,26 @@
 /**
  * Helpers that start and stop relays on a real database and record what they deliver.
  */
+import assert from 'node:assert/strict'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { HTTP_PUSH } from '../../packages/holdfast/src/model/index.ts'
-import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
+import { type Database, queryByIndex } from '../../packages/holdfast/src/db/index.ts'
 import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
 import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
+import { isOutage, isWaiting } from '../../packages/holdfast/src/events/delivery/failures.ts'
+import {
+  type EventResult,
+  PartialDeliveryError,
+} from '../../packages/holdfast/src/events/envelope/results.ts'
+import {
+  type ClaimedEvent,
+  deleteAndFetch,
+  moveToQueue,
+  type StoredEvent,
+  WAITING_TABLE,
+} from '../../packages/holdfast/src/execution/outbox/index.ts'
+import type { Release } from '../../packages/holdfast/src/execution/work/index.ts'
 import { type Relay, createRelay } from '../../packages/holdfast/src/events/relay/relay.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import {
@@ -22,7 +38,7 @@ export const EDGE = 'orders>inventory'
 /** The relays of one test. */
 export class Relays {
   readonly #database: Database
-  readonly #running: Relay[] = []
+  readonly #running: { readonly relay: Relay; readonly world: ManualWorld }[] = []
 
   constructor(database: Database) {
     this.#database = database
@@ -33,32 +49,45 @@ export class Relays {
     broker: Broker,
     world: ManualWorld,
     database: Database = this.#database,
+    subscription: SubscriptionOptions = {},
   ): { readonly serviceContext: ReturnType<typeof createTestContext>; readonly relay: Relay } {
-    const { system, orders: service } = eventSystem()
+    const { system, orders: service } = eventSystem(undefined, subscription)
     let started: Relay | undefined
     const wake: ServiceContext['wake'] = () => started?.wake()
     const serviceContext = { ...createTestContext({ system, service }, { world, database }), wake }
     started = createRelay(serviceContext, broker)
-    this.#running.push(started)
+    this.#running.push({ relay: started, world })
     started.start()
     return { serviceContext, relay: started }
   }
 
-  /** Stops all relays. */
+  /** Stops all relays. Their clocks advance, because a slot pauses after a failed request. */
   async stop(): Promise<void> {
-    await Promise.all(this.#running.splice(0).map((each) => each.stop()))
+    const stopping = this.#running.splice(0).map(async ({ relay, world }) => {
+      let hasStopped = false
+      const stopped = relay.stop().finally(() => (hasStopped = true))
+      await Promise.all([stopped, until(world, () => hasStopped)])
+    })
+    await Promise.all(stopping)
   }
 
-  /**
-   * Runs a relay for `orders` that crashes, as with `kill -9`, shortly after it sends a message
-   * that matches `causesCrash`. First expires the leases of earlier relays and makes all pending
-   * events due.
-   */
-  async runUntilCrash(causesCrash: (message: Message) => boolean): Promise<void> {
+  /** Expires the leases of crashed relays, and makes all pending events due. */
+  async expireLeases(): Promise<void> {
     await this.#database.query(
       `update hf.lease set expires_at = 'epoch' where expires_at > clock_timestamp()`,
     )
+    await this.#database.query(
+      `update hf.waiting_event set wake_at = clock_timestamp() where status = 'running'`,
+    )
     await this.makeDue()
+  }
+
+  /**
+   * Runs a relay for `orders` that takes over from earlier ones. It crashes, as with `kill -9`,
+   * shortly after it sends a message that matches `causesCrash`.
+   */
+  async runUntilCrash(causesCrash: (message: Message) => boolean): Promise<void> {
+    await this.expireLeases()
     const world = manualWorld({ float: 0.002 })
     const { database, crash, hasCrashed } = makeCrashable(this.#database)
     const { system, orders: service } = eventSystem()
@@ -77,7 +106,8 @@ export class Relays {
   async makeDue(): Promise<void> {
     // A due row may be in flight, and the relay sends it again if it changes meanwhile (`isListed`).
     await this.#database.query(
-      `update hf.outbox set due_at = clock_timestamp() where due_at > clock_timestamp() and due_at < 'infinity'`,
+      `with delayed as (update hf.outbox set due_at = clock_timestamp() where due_at > clock_timestamp())
+       update hf.waiting_event set wake_at = clock_timestamp() where status = 'scheduled' and wake_at > clock_timestamp()`,
     )
   }
 }
@@ -104,19 +134,74 @@ function makeCrashable(database: Database): {
   }
 }
 
-/** Creates a broker that records every message. `onMessage` can delay the delivery or throw. */
+/**
+ * Creates a broker that records every message. `onMessage` can delay the delivery or throw. It handles a
+ * batch in order and answers for each event, except that an outage or an unknown error fails the request.
+ */
 export function recordingBroker(
   onMessage: (message: Message) => Promise<void> | void = () => {},
 ): Broker & { readonly sent: Message[] } {
   const sent: Message[] = []
-  return {
-    guarantees: HTTP_PUSH,
-    sent,
-    deliver: async (_, message) => {
-      sent.push(message)
-      await onMessage(message)
-    },
+  const deliver = async (_: string, message: Message): Promise<void> => {
+    sent.push(message)
+    await onMessage(message)
   }
+  const deliverAll = async (target: string, messages: readonly Message[]): Promise<void> => {
+    const results = new Map<string, EventResult>()
+    const stoppedKeys = new Set<string>()
+    for (const message of messages) {
+      if (message.key !== '' && stoppedKeys.has(message.key)) continue
+      try {
+        await deliver(target, message)
+        results.set(message.id, { kind: 'done' })
+      } catch (error) {
+        if (!isHoldfastError(error) || isOutage(error)) throw error
+        results.set(message.id, { kind: isWaiting(error) ? 'later' : 'failed', error })
+        stoppedKeys.add(message.key)
+      }
+    }
+    if (stoppedKeys.size === 0) return
+    const error = new PartialDeliveryError('HF_HANDLER_FAILED', { detail: 'some events failed' })
+    throw Object.assign(error, { results })
+  }
+  return { guarantees: HTTP_PUSH, sent, deliver, deliverAll }
+}
+
+/** Ends an attempt with a dead letter that holds its key. */
+export const DEAD: Release = { status: 'parked', error: 'HF_HANDLER_FAILED: no', isFailure: true }
+
+/** Moves the due rows of an edge to the queue. With `release`, the first one of each key has been tried. */
+export async function queueOutbox(
+  database: Database,
+  release?: Release,
+  edge = EDGE,
+): Promise<void> {
+  const group = { edge, partitions: [0, 1, 2, 3] }
+  const { messages } = await deleteAndFetch(database, group, { limit: 500, delivered: [] })
+  const first = new Map(messages.toReversed().map((each) => [each.key || each.id, each]))
+  const endings = release ? [...first.values()].map((event) => ({ event, release })) : []
+  await moveToQueue(database, edge, messages, endings)
+}
+
+/** Builds an untried event. */
+export function storedEvent(id: string, key: string): StoredEvent {
+  const headers = { event: 'orders.placed', time: '', traceparent: '' }
+  return { id, key, payload: 1, headers, bytes: 1, ageMs: 0 }
+}
+
+/** Gives a waiting event to `owner`, as a worker's claim does. */
+export async function claimEvent(
+  database: Database,
+  id: string,
+  owner = 'worker',
+): Promise<ClaimedEvent> {
+  const { rows } = await queryByIndex<ClaimedEvent>(database, {
+    text: `update hf.waiting_event set status = 'running', owner = $3
+      where (name, tenant, id) = ($1, '', hf.inbox_id($1, $2))
+      returning name, owner, account, key, wake_at::text as "readyAt", ${WAITING_TABLE.claimedSql}`,
+    params: [EDGE, id, owner],
+  })
+  return rows[0] ?? assert.fail(`${id} is not waiting`)
 }
 
 /** Returns the steps that were sent on an edge, in order. */

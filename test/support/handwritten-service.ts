@@ -19,6 +19,14 @@ import {
 } from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualWorld } from './manual-world.ts'
 
+/** The results for a known, a new, an invalid and another new event. Without a mistake, the service sends none. */
+const WRONG_RESULTS = {
+  'reports a rolled-back event as done': ['done', 'done', 'failed', 'later'],
+  'reports an invalid event as done': ['done', 'done', 'done', 'later'],
+  'reports an event behind a failure as done': ['done', 'done', 'failed', 'done'],
+  'misspells a result': ['done', 'done', 'error', 'later'],
+}
+
 /** A way to break the protocol. */
 export type Mistake =
   | 'ignores keys'
@@ -34,6 +42,7 @@ export type Mistake =
   | 'ignores event IDs'
   | 'stops a batch at a duplicate'
   | 'skips a failure in a batch'
+  | keyof typeof WRONG_RESULTS
   | 'trusts the caller header'
   | 'accepts any caller'
   | 'crashes on invalid input'
@@ -161,10 +170,19 @@ export class HandwrittenService {
   }
 
   async #receive(events: readonly { id: string; data: unknown }[]): Promise<WireResponse> {
+    const results: string[] | undefined = Reflect.get(WRONG_RESULTS, this.#mistake ?? '')
+    const balances = new Map(this.#balances)
     for (const event of events) {
       const { data } = orders.settled.payload.safeParse(event.data)
       if (data === undefined && events.length > 1 && this.#mistake === 'skips a failure in a batch')
         continue
+      if (data === undefined && results !== undefined && events.length > 1) {
+        if (this.#mistake === 'reports a rolled-back event as done')
+          for (const [customer, balance] of balances) this.#balances.set(customer, balance)
+        return respond(400, {
+          results: events.map(({ id }, index) => ({ id, result: results[index] })),
+        })
+      }
       if (data === undefined) return fail('HF_EVENT_INVALID')
       const isKnown = this.#events.has(event.id)
       if (this.#mistake === 'takes no lock') await sleep(this.world.timers, 1)

@@ -2,7 +2,7 @@
  * Runs real NATS servers for tests, alone or as a cluster on loopback, in a temporary directory.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -24,7 +24,11 @@ export class NatsCluster {
   }
 
   /** Starts `count` servers and passes `extraArgs` to each. */
-  static async start(count: number, extraArgs: readonly string[] = ['-js']): Promise<NatsCluster> {
+  static async start(
+    count: number,
+    extraArgs: readonly string[] = ['-js'],
+    program: string = requireServer('nats-server'),
+  ): Promise<NatsCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-nats-'))
     const first = await freePorts(2 * count)
     const routes = Array.from(
@@ -35,7 +39,7 @@ export class NatsCluster {
       const own = ['-a', '127.0.0.1', '-p', String(first + index), '-n', `n${index}`, ...extraArgs]
       const store = ['-sd', join(directory, `n${index}`)]
       const cluster = ['-cluster_name', 'test', '-cluster', route, '-routes', routes.join(',')]
-      return new Server(first + index, [...own, ...store, ...(count > 1 ? cluster : [])])
+      return new Server(program, first + index, [...own, ...store, ...(count > 1 ? cluster : [])])
     })
     const started = new NatsCluster(directory, servers)
     for (const each of servers) each.start()
@@ -63,11 +67,13 @@ export class NatsCluster {
 /** One server process. */
 class Server {
   readonly port: number
+  readonly #program: string
   readonly #args: readonly string[]
   #process: ChildProcess | undefined
   #output = ''
 
-  constructor(port: number, args: readonly string[]) {
+  constructor(program: string, port: number, args: readonly string[]) {
+    this.#program = program
     this.port = port
     this.#args = args
   }
@@ -79,7 +85,7 @@ class Server {
 
   /** Starts the process. `extraArgs` apply to this start only. */
   start(extraArgs: readonly string[] = []): void {
-    const child = spawn(requireServer('nats-server'), [...this.#args, ...extraArgs], {
+    const child = spawn(this.#program, [...this.#args, ...extraArgs], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
     child.stderr?.on('data', (chunk: Buffer) => {
@@ -116,9 +122,4 @@ class Server {
     child?.kill('SIGSTOP')
     return () => child?.kill('SIGCONT')
   }
-}
-
-/** Returns the installed server's version, for display. */
-export function natsVersion(): string {
-  return spawnSync(requireServer('nats-server'), ['--version'], { encoding: 'utf8' }).stdout.trim()
 }

@@ -154,9 +154,10 @@ export class Deployment implements AsyncDisposable {
     return (await this.orders.query(`select from hf.outbox where ${condition}`)).rowCount
   }
 
-  /** Waits until the outbox is empty. */
+  /** Waits until the outbox and the work queue are empty. */
   async drained(): Promise<void> {
-    await eventually(async () => (await this.waiting()) === 0)
+    const text = 'select from hf.outbox union all select from hf.waiting_event'
+    await eventually(async () => (await this.orders.query(text)).rowCount === 0)
   }
 
   /** Creates a role with the documented privileges on the migrated `orders` database, and returns its URL. */

@@ -13,7 +13,12 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
   const system = createWeekSystem((kind, item) => vendor.receive({ kind, item }))
   const options = {
     instances: { office: 2 },
-    allow: { errors: [{ operation: 'office#deliver', error: /the vendor has rejected/ }] },
+    allow: {
+      errors: ['office#deliver', 'office<office.due'].map((operation) => ({
+        operation,
+        error: /the vendor has rejected/,
+      })),
+    },
   }
   await runScript(system, options, async (cluster) => {
     const bad = await new Week({

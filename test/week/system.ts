@@ -3,15 +3,48 @@
  *
  * Each kind of background work sends each submitted item to a vendor, and then records it in `delivered`. To add a
  * kind, list it in `KINDS` and start it in `submit`. The script and its checks then cover it.
+ *
+ * An item has three events with one ordering key. The second calls the vendor, and the others only write a row.
  */
-import { apiKey, command, contract, job, service, sql, type System, system } from 'holdfast'
+import {
+  apiKey,
+  command,
+  contract,
+  event,
+  job,
+  service,
+  sql,
+  subscribe,
+  type SqlExecutor,
+  type System,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { z } from 'zod'
+import { BAD_ITEM } from './vendor.ts'
 
 /** For each kind, a query for the items that have not succeeded: `item`, `error` and `hasGivenUp`. */
 export const KINDS = {
   job: `select input #>> '{}' as item, error, status in ('failed', 'parked') as "hasGivenUp"
     from hf.job where status <> 'completed'`,
+  event: `select payload ->> 'item' as item, error, status in ('failed', 'parked') as "hasGivenUp"
+    from hf.waiting_event`,
 } as const
+
+/** The rows that the events of an item write to `delivered`, in their order. */
+export const EVENT_STEPS = ['opened', 'event', 'closed'] as const
+
+const Step = z.object({ item: z.string(), step: z.enum(EVENT_STEPS) })
+
+async function record({
+  tx,
+  event: { item, step },
+}: {
+  tx: SqlExecutor
+  event: z.infer<typeof Step>
+}): Promise<void> {
+  await tx.query('insert into delivered values ($1, $2)', [step, item])
+}
 
 /** The vendor's SDK. It takes neither a signal nor an idempotency key, so each repetition is visible. */
 export type Send = (kind: keyof typeof KINDS, item: string) => Promise<void>
@@ -24,6 +57,8 @@ export const office = contract(
       idempotencyKey: ({ items }) => items[0] ?? '',
       http: { route: 'POST /items' },
     }),
+    noted: event({ payload: Step, orderingKey: ({ item }) => item }),
+    due: event({ payload: Step, orderingKey: ({ item }) => item }),
   },
   { principal: z.object({ id: z.string(), tenant: z.string() }) },
 )
@@ -49,8 +84,20 @@ export function createWeekSystem(send: Send): System {
     }),
     authorize: { submit: 'authenticated' },
     jobs: [deliver],
+    subscriptions: [
+      subscribe(office.noted, record),
+      subscribe(
+        office.due,
+        withPrepare(({ event: { item } }) => send('event', item), record),
+      ),
+    ],
     handlers: {
-      async submit({ jobs, input: { items } }) {
+      async submit({ jobs, emit, input: { items } }) {
+        for (const item of items.filter((each) => each !== BAD_ITEM)) {
+          emit.noted({ item, step: 'opened' })
+          emit.due({ item, step: 'event' })
+          emit.noted({ item, step: 'closed' })
+        }
         await jobs.enqueueMany(
           deliver,
           items.map((input) => ({ input })),

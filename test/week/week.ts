@@ -8,14 +8,20 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { byLevel } from '../support/level.ts'
 import { withTableLock } from '../support/table-lock.ts'
-import { KINDS } from './system.ts'
+import { EVENT_STEPS, KINDS } from './system.ts'
 import { BAD_ITEM, type Delivery, type Vendor } from './vendor.ts'
 
 const TENANTS = 1_000
 const IMPORT_ITEMS = byLevel({ push: 500, full: 5_000 })
 
+/** A transaction can emit 1,000 events. */
+const REQUEST_ITEMS_MAX = 250
+
 /** More than the slots of one instance, so that both have work. */
 const BATCH_TENANTS = 30
+
+/** A subscription with a prepare phase runs this many on one instance, which may get all events. */
+const EVENT_SLOTS = 16
 
 const OUTAGE_TENANTS = byLevel({ push: 4, full: 12 })
 const POLL_MS = 250
@@ -101,7 +107,9 @@ export class Week {
     vendor.state = 'up'
     await this.#assertEachDeliveredOnce()
     for (const kind of Object.keys(KINDS)) {
-      const last = itemsOf(vendor.accepted, kind).findLastIndex((item) => item.startsWith('monday'))
+      const last = [...new Set(itemsOf(vendor.accepted, kind))].findLastIndex((item) =>
+        item.startsWith('monday'),
+      )
       const ahead = last + 1 - TENANTS
       assert.ok(ahead < 250, `${kind}: a tenant has waited for ${ahead} items of the import`)
     }
@@ -142,7 +150,8 @@ export class Week {
     await this.#submitForEachTenant(prefix, BATCH_TENANTS)
     await until(
       'all calls have started',
-      (kind) => itemsOf(vendor.waiting, kind).length >= BATCH_TENANTS,
+      (kind) =>
+        itemsOf(vendor.waiting, kind).length >= (kind === 'event' ? EVENT_SLOTS : BATCH_TENANTS),
     )
   }
 
@@ -153,22 +162,33 @@ export class Week {
 
   async #submit(tenant: string, items: string[]): Promise<void> {
     this.#goodItems.push(...items)
-    await this.#deployment.submit(tenant, items)
+    for (let from = 0; from < items.length; from += REQUEST_ITEMS_MAX)
+      await this.#deployment.submit(tenant, items.slice(from, from + REQUEST_ITEMS_MAX))
   }
 
   async #assertEachDeliveredOnce(): Promise<void> {
     const { db, vendor } = this.#deployment
     const total = this.#goodItems.length
-    const readCommitted = async (kind: string): Promise<string[]> =>
-      itemsOf((await db.query<Delivery>('select kind, item from delivered')).rows, kind)
+    const readCommitted = async (): Promise<readonly Delivery[]> =>
+      (await db.query<Delivery>('select kind, item from delivered order by position')).rows
     await until('every item is sent', (kind) => itemsOf(vendor.accepted, kind).length >= total)
     await until(
       'every item is committed',
-      async (kind) => (await readCommitted(kind)).length >= total,
+      async (kind) =>
+        itemsOf(await readCommitted(), kind === 'event' ? 'closed' : kind).length >= total,
     )
+    const committed = await readCommitted()
     for (const kind of Object.keys(KINDS)) {
-      this.#assertOnce(`${kind}: not sent exactly once`, itemsOf(vendor.accepted, kind))
-      this.#assertOnce(`${kind}: not committed exactly once`, await readCommitted(kind))
+      // A prepare phase runs again if it has timed out, or if its transaction has failed.
+      if (kind !== 'event')
+        this.#assertOnce(`${kind}: not sent exactly once`, itemsOf(vendor.accepted, kind))
+      this.#assertOnce(`${kind}: not committed exactly once`, itemsOf(committed, kind))
+    }
+    for (const [item, rows] of Map.groupBy(committed, (each) => each.item)) {
+      const steps = rows
+        .map(({ kind }) => kind)
+        .filter((kind) => EVENT_STEPS.some((step) => step === kind))
+      assert.deepEqual({ item, steps }, { item, steps: EVENT_STEPS })
     }
   }
 
@@ -180,8 +200,12 @@ export class Week {
 
   async #assertOnlyBadItemRemains(): Promise<readonly Unfinished[]> {
     const all: Unfinished[] = []
-    for (const query of Object.values(KINDS)) {
-      const { rows } = await this.#deployment.db.query<Unfinished>(query)
+    const read = async (query: string) => (await this.#deployment.db.query<Unfinished>(query)).rows
+    const { event, ...others } = KINDS
+    // The bad item has no events, so no event may need an operator.
+    await until('no event waits', async () => (await read(event)).length === 0)
+    for (const query of Object.values(others)) {
+      const rows = await read(query)
       assert.deepEqual(
         rows.map(({ item }) => item),
         [BAD_ITEM],

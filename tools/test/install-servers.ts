@@ -56,11 +56,10 @@ export function installTool(tool: keyof typeof TOOLS): string {
 }
 
 const TOOLS = {
-  'pgbouncer-trixie': {
-    needs: 'apt-get and the package debian-archive-keyring',
-    install: (directory: string) =>
-      run([join(import.meta.dirname, 'install-pgbouncer.sh'), directory]),
-  },
+  // Debian 12's does not support prepared statements.
+  'pgbouncer-trixie': fromDebian13('pgbouncer', 'libcares2', 'libevent-2.1-7t64', 'libssl3t64'),
+  // The replicas of Debian 12's lose acknowledged messages.
+  'nats-server-trixie': fromDebian13('nats-server'),
   hurl: {
     needs: 'Cargo, libclang, and the development packages of OpenSSL and libxml2',
     // A debug build takes a fraction of the time, and is fast enough.
@@ -78,6 +77,17 @@ const TOOLS = {
       installFromPyPi(directory, 'patroni[etcd3]==4.1.5', 'psycopg2-binary==2.9.13') &&
       run(['ln', '-s', 'patroni', join(directory, 'bin/patroni-4.1.5')]),
   },
+}
+
+function fromDebian13(...packages: readonly string[]): {
+  readonly needs: string
+  readonly install: (directory: string) => boolean
+} {
+  return {
+    needs: 'apt-get and the package debian-archive-keyring',
+    install: (directory) =>
+      run([join(import.meta.dirname, 'install-trixie.sh'), directory, ...packages]),
+  }
 }
 
 function installFromPyPi(directory: string, ...requirements: readonly string[]): boolean {

@@ -29,6 +29,7 @@ export type Server =
   | 'buildah'
   | 'actionlint'
   | 'pgbouncer-trixie'
+  | 'nats-server-trixie'
   | 'hurl'
   | 'schemathesis'
   | 'patroni-4.1.5'

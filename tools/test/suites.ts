@@ -66,6 +66,7 @@ export const SLOW: readonly string[] = [
   'packages/dev/src/pglite/restorable.test.ts',
   'packages/holdfast/src/adapters/sql-clients/external-transaction.test.ts',
   'test/conformance/http/public-api.test.ts',
+  'test/conformance/work-queue/events.test.ts',
   'test/conformance/work-queue/rules.test.ts',
   'test/core/events/queued-broker.test.ts',
   'test/dev/map/market-pages.test.ts',

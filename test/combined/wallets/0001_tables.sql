@@ -32,13 +32,3 @@ create function all_deposits() returns setof deposit
 language sql security definer set search_path from current
 as 'select * from deposit';
 comment on function all_deposits is 'holdfast:shared';
-
--- Does what an operator would. Faults can keep a tenant frozen until its events are dead-lettered.
-create function redrive_events() returns void
-language plpgsql security definer set search_path from current
-as $$
-begin
-  update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, state_seq = nextval('hf.seq')
-  where due_at = 'infinity' and last_error is not null and bucket = current_setting('holdfast.bucket')::int;
-end $$;
-comment on function redrive_events is 'holdfast:shared';

@@ -1,5 +1,5 @@
 /**
- * One clock for processes and their database, on either engine, which only the test advances.
+ * One clock for processes and their databases, on either engine, which only the test advances.
  *
  * Statements, including migrations, read a sequence instead of the server's clock. Each call of
  * `clock_timestamp()` takes a microsecond, so what happens later still has a later time.
@@ -46,14 +46,14 @@ interface Callback {
 export class VirtualTime {
   nowMs = 0
   roundTrips = 0
-  readonly #pool: ConnectionPool
+  readonly #pools: readonly [ConnectionPool, ...ConnectionPool[]]
   readonly #manual = new ManualWorld()
   readonly #timers = new Set<Callback & { readonly atMs: number }>()
   readonly #listeners = new Set<Callback>()
   readonly #pending = new Set<Promise<unknown>>()
 
-  constructor(pool: ConnectionPool) {
-    this.#pool = pool
+  constructor(...pools: [ConnectionPool, ...ConnectionPool[]]) {
+    this.#pools = pools
   }
 
   get wallMs(): number {
@@ -64,7 +64,7 @@ export class VirtualTime {
     return this.#script(SETUP)
   }
 
-  createProcess(): VirtualProcess {
+  createProcess(pool: ConnectionPool = this.#pools[0]): VirtualProcess {
     const process: VirtualProcess = {
       isFrozen: false,
       outage: undefined,
@@ -80,13 +80,18 @@ export class VirtualTime {
         exclusive: false,
         acquire: async () => {
           if (process.outage !== undefined) throw process.outage
-          return this.#wrap(await this.#track(this.#pool.acquire(60_000)))
+          return this.#wrap(await this.#track(pool.acquire(60_000)))
         },
         listen: (_, run) => register(this.#listeners, { process, run }),
         close: async () => {},
       },
     }
     return process
+  }
+
+  /** Resolves when the test has advanced the clock by `ms`. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.createProcess().world.timers.after(ms, resolve))
   }
 
   /** Notifies all listeners, and settles. */
@@ -127,8 +132,10 @@ export class VirtualTime {
   }
 
   async #script(text: string): Promise<void> {
-    const connection = await this.#pool.acquire(60_000)
-    await connection.script(text).finally(() => connection.release({ broken: false }))
+    for (const pool of this.#pools) {
+      const connection = await pool.acquire(60_000)
+      await connection.script(text).finally(() => connection.release({ broken: false }))
+    }
   }
 
   #track<T>(work: Promise<T>): Promise<T> {

@@ -16,14 +16,13 @@ import {
 } from 'holdfast/node'
 import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
-import { responseToError } from '../../../packages/holdfast/src/events/broker/http-push.ts'
-import { decideRetry } from '../../../packages/holdfast/src/events/relay/retry-policy.ts'
+import { assertAcknowledged } from '../../../packages/holdfast/src/events/broker/http-push.ts'
+import { isOutage } from '../../../packages/holdfast/src/events/delivery/failures.ts'
 import {
   REPORT_INTERVAL_MS,
   UNKNOWN_CALLERS_MAX,
 } from '../../../packages/holdfast/src/rpc/server/access-control.ts'
 import {
-  nodeRandom,
   type WireHandler,
   type WireResponse,
 } from '../../../packages/holdfast/src/base/world/index.ts'
@@ -257,10 +256,10 @@ test('a denied delivery never counts toward a dead letter', async () => {
   const older = system('shop', { services: [serviceOf(accessSystem(), 'payments')] })
   await using service = await start('payments', older)
   const response = await service.send({ caller: 'orders', headers: STRUCTURED })
-  const error = responseToError({ edge: 'orders>payments' }, 'payments', response)
+  const acknowledge = () => assertAcknowledged({ edge: 'orders>payments' }, 'payments', response)
 
-  assert.equal(error.code, 'HF_CALLER_DENIED')
-  assert.equal(decideRetry(error, 1_000, nodeRandom, 'subscription').kind, 'unreachable')
+  assert.throws(acknowledge, { code: 'HF_CALLER_DENIED' })
+  assert.throws(acknowledge, isOutage)
 })
 
 test('audit mode reports what would be denied and lets it through', async () => {

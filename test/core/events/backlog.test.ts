@@ -14,19 +14,18 @@ import {
   system,
   subscribe,
 } from '../../../packages/holdfast/src/model/index.ts'
-import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/subscription.ts'
 import { redrive } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import {
   adjustBacklog,
   BacklogGauge,
 } from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
-import { recordFailures } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
 import {
   NO_WATERMARK,
   type Watermark,
 } from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
 import { engines } from '../../support/databases.ts'
+import { DEAD, queueOutbox } from '../../support/event-relays.ts'
 import {
   clear,
   eventDatabase,
@@ -38,6 +37,8 @@ import {
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
+const MAIL = 'orders>mail'
+
 const isFull = (error: unknown): boolean => isHoldfastError(error, 'HF_OUTBOX_FULL')
 
 for (const engine of engines) {
@@ -48,7 +49,7 @@ for (const engine of engines) {
    * Builds `orders` with a backlog limit and `mail` as its subscriber. Each call to `emit` is one
    * transaction.
    */
-  const setUp = (backlog: BacklogOptions, subscription: SubscriptionOptions = {}) => {
+  const setUp = (backlog: BacklogOptions) => {
     const placed = event({
       payload: orders.placed.payload,
       orderingKey: (step) => step.key,
@@ -58,7 +59,7 @@ for (const engine of engines) {
     const source = service(limitedContract, db, { handlers: {} })
     const mail = service(contract('mail', {}), db, {
       handlers: {},
-      subscriptions: [subscribe(limitedContract.placed, () => {}, subscription)],
+      subscriptions: [subscribe(limitedContract.placed, () => {})],
     })
     const shop = system('shop', { services: [source, mail] })
     const world = manualWorld()
@@ -161,30 +162,43 @@ for (const engine of engines) {
       await assert.rejects(emit(), isFull)
     })
 
+    test('L1: events on the work queue count toward maxEvents, also for their tenant', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 3 })
+      await emit(2, 'evil')
+      await queueOutbox(database, DEAD, MAIL)
+      await emit(1, 'evil')
+      await gauge.measure(database)
+
+      await assert.rejects(emit(1, 'evil'), isFull)
+      await emit(1, 'acme')
+    })
+
     test('dead letters and delayed events do not count toward maxAge', async () => {
       const { gauge, emit } = setUp({ maxAge: '1h' })
       await emit()
+      await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
+      await queueOutbox(database, DEAD, MAIL)
       await emit()
       await database.query(
-        `update hf.outbox set created_at = created_at - interval '2 hours', due_at = 'infinity', last_error = 'dead'`,
+        `update hf.outbox set created_at = created_at - interval '2 hours', due_at = now() + interval '1 hour'`,
       )
-      await emit()
       await gauge.measure(database)
 
       await emit()
 
-      assert.equal(await outboxSize(database), 4)
+      assert.equal(await outboxSize(database), 3)
     })
 
     for (const onDeadLetter of ['block', 'skip'] as const) {
       const verb = onDeadLetter === 'skip' ? 'counts' : 'does not count'
       test(`an event behind a dead letter ${verb} toward maxAge when onDeadLetter is ${onDeadLetter}`, async () => {
-        const { gauge, emit } = setUp({ maxAge: '1h' }, { onDeadLetter })
+        const { gauge, emit } = setUp({ maxAge: '1h' })
         await emit(2)
         await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
-        await database.query(
-          `update hf.outbox set due_at = 'infinity', last_error = 'dead'
-           where seq = (select min(seq) from hf.outbox)`,
+        await queueOutbox(
+          database,
+          onDeadLetter === 'skip' ? { ...DEAD, status: 'failed' } : DEAD,
+          MAIL,
         )
         await gauge.measure(database)
 
@@ -199,23 +213,20 @@ for (const engine of engines) {
         await gauge.measure(database)
       }
       await emit(2)
-      await database.query(
-        `update hf.outbox set created_at = created_at - interval '2 days', due_at = 'infinity', last_error = 'dead'
-         where seq = (select min(seq) from hf.outbox)`,
-      )
-      await database.query(
-        `update hf.outbox set created_at = created_at - interval '2 days' where last_error is null`,
-      )
+      await database.query(`update hf.outbox set created_at = created_at - interval '2 days'`)
+      await queueOutbox(database, DEAD, MAIL)
 
       await redrive(database)
       await measure()
       await emit()
       await database.query(
-        `update hf.outbox set due_at = clock_timestamp(), last_error = 'again' where due_at = '-infinity'`,
+        `update hf.waiting_event set status = 'scheduled', error = 'again' where status = 'ready'`,
       )
       await measure()
       await emit()
-      await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
+      await database.query(
+        `update hf.waiting_event set enqueued_at = enqueued_at - interval '2 hours'`,
+      )
       await measure()
 
       await assert.rejects(emit(), isFull)
@@ -224,15 +235,10 @@ for (const engine of engines) {
     test('the age of a failed delayed event counts from its due time', async () => {
       const { gauge, emit } = setUp({ maxAge: '1h' })
       await emit()
-      const { rows } = await database.query<{ partition: number; seq: string; id: string }>(
-        `update hf.outbox set created_at = created_at - interval '2 days', due_at = created_at returning partition, seq::text, id`,
+      await database.query(
+        `update hf.outbox set created_at = created_at - interval '2 days', due_at = now()`,
       )
-      const failure = { error: 'no', attempts: 1, delayMs: 60_000 }
-      await recordFailures(
-        database,
-        'orders>mail',
-        rows.map((row) => ({ ...row, ...failure })),
-      )
+      await queueOutbox(database, { status: 'scheduled', due: { inMs: 60_000 }, error: 'no' }, MAIL)
       await gauge.measure(database)
 
       await emit()
@@ -309,7 +315,7 @@ for (const engine of engines) {
       world.advance(60_000)
       await gauge.measure(database, aboveAll)
       await emit()
-      await database.query("update hf.outbox set due_at = 'infinity'")
+      await database.query(`update hf.outbox set due_at = now() + interval '1 hour'`)
       world.advance(60_000)
       await gauge.measure(database, aboveAll)
 

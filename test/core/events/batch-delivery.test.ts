@@ -1,5 +1,5 @@
 /**
- * Tests batched delivery: one transaction consumes many events, and one failing event does not
+ * Tests batched delivery: one request carries many events, and one failing event does not
  * affect the others.
  *
  * The `orders` relay uses the real HTTP push and `receive` over a fake network.
@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
@@ -34,7 +35,10 @@ for (const engine of engines) {
    * Starts the `orders` relay. Requests to `inventory` reach the real consumer, and all others
    * receive 204.
    */
-  const start = (consume: Consume, dropsResponse: (request: number) => boolean = () => false) => {
+  const start = (
+    consume: Consume,
+    change = (response: WireResponse, _request: number) => response,
+  ) => {
     const { system, inventory, orders } = eventSystem(consume)
     const sent: number[] = []
     const consumer = createTestContext(
@@ -50,8 +54,7 @@ for (const engine of engines) {
         const text = new TextDecoder().decode(body)
         sent.push(text.startsWith('[') ? JSON.parse(text).length : 1)
         const response = await receive(consumer, incomingRequest(body ?? '', headers))
-        if (!dropsResponse(sent.length)) return response
-        throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'lost by the test' })
+        return change(response, sent.length)
       },
     })
     const push = httpPush(createTestContext({ system, service: orders }, { world, database }))
@@ -64,19 +67,22 @@ for (const engine of engines) {
     return rows.map((row) => row.n)
   }
 
-  /** Returns true when the outbox of `orders` contains only dead letters. */
-  const isDone = async (): Promise<boolean> => {
-    const { rows } = await database.query(
-      `select 1 from hf.outbox where edge like 'orders>%' and due_at is distinct from 'infinity'`,
+  /** Lists the events that `orders` has not delivered. Those in the outbox have no `failures`. */
+  const undelivered = async () => {
+    const { rows } = await database.query<{ key: string; failures: number | null }>(
+      `select key, null as failures from hf.outbox where edge like 'orders>%'
+       union all select ordering_key, failures from hf.waiting_event`,
     )
-    return rows.length === 0
+    return rows
   }
+
+  const isDone = async (): Promise<boolean> => (await undelivered()).length === 0
 
   describe(`batches on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('R3: many events of a key are sent in one request and consumed in order', async () => {
+    test('many events of a key are sent in one request and consumed in order', async () => {
       const { serviceContext, world, sent } = start(() => {})
 
       await emitSteps(serviceContext, 'placed', numberedSteps('k', 60))
@@ -89,48 +95,42 @@ for (const engine of engines) {
       assert.ok(sent.length <= 2, `${sent.length} requests for 60 events`)
     })
 
-    test('C4: a poison event is isolated, and the rest of its batch is consumed once', async () => {
-      const { serviceContext, world } = start(({ n }) => {
-        if (n === 7) throw new Error('poison')
+    for (const [consumer, change, requests] of [
+      ['results', (response: WireResponse) => response, 1],
+      [
+        'only status codes',
+        ({ status }: WireResponse) => ({ status, headers: {}, body: new Uint8Array() }),
+        7,
+      ],
+    ] as const) {
+      test(`V2: only a poison event uses attempts if the consumer sends ${consumer}`, async () => {
+        const { serviceContext, world, sent } = start(({ n }) => {
+          if (n === 2) throw new Error('poison')
+        }, change)
+        const steps = Array.from({ length: 6 }, (_, n) => ({ key: `k${n}`, n }))
+
+        await emitSteps(serviceContext, 'placed', steps)
+        await until(world, async () => {
+          const rows = await undelivered()
+          return rows.length === 1 && rows[0]?.failures === 1
+        })
+
+        assert.deepEqual(
+          (await seen()).toSorted((a, b) => a - b),
+          [0, 1, 3, 4, 5],
+        )
+        assert.deepEqual(await undelivered(), [{ key: 'k2', failures: 1 }])
+        assert.equal(sent.length, requests)
       })
-      const steps = Array.from({ length: 20 }, (_, n) => ({ key: `k${n}`, n }))
-
-      await emitSteps(serviceContext, 'placed', steps)
-      await until(world, async () => {
-        await relays.makeDue()
-        return isDone()
-      })
-
-      const expected = steps.map(({ n }) => n).filter((n) => n !== 7)
-      assert.deepEqual(
-        (await seen()).toSorted((a, b) => a - b),
-        expected,
-      )
-      const { rows } = await database.query<{ key: string }>(
-        `select key from hf.outbox where due_at = 'infinity' and edge = 'orders>inventory'`,
-      )
-      assert.deepEqual(rows, [{ key: 'k7' }])
-    })
-
-    test('J1: a single failing event is sent exactly twelve times', async () => {
-      const { serviceContext, world, sent } = start(() => {
-        throw new Error('poison')
-      })
-
-      await emitSteps(serviceContext, 'placed', [{ key: 'k', n: 1 }])
-      await until(world, () =>
-        serviceContext.telemetry.some(
-          (each) => each.type === 'event.delivery_failed' && each.retryInMs === undefined,
-        ),
-      )
-
-      assert.equal(sent.length, 12)
-    })
+    }
 
     test('C2: a batch whose response was lost is consumed once', async () => {
       const { serviceContext, world } = start(
         () => {},
-        (request) => request <= 3,
+        (response, request) => {
+          if (request > 3) return response
+          throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'lost by the test' })
+        },
       )
 
       await emitSteps(serviceContext, 'placed', numberedSteps('k', 10))
@@ -165,7 +165,7 @@ for (const engine of engines) {
       )
     })
 
-    test('an unreachable consumer does not increase the attempt count of any row', async () => {
+    test('an unreachable consumer leaves the events in the outbox', async () => {
       const { system, orders } = eventSystem()
       let isUnreachable = true
       const world = manualWorld({
@@ -184,11 +184,11 @@ for (const engine of engines) {
       await until(world, () =>
         serviceContext.telemetry.some((each) => each.type === 'event.delivery_failed'),
       )
-      const { rows } = await database.query('select max(attempts) as most from hf.outbox')
+      const { rows } = await database.query('select 1 from hf.waiting_event')
       isUnreachable = false
       await until(world, async () => (await outboxSize(database)) === 0)
 
-      assert.deepEqual(rows, [{ most: 0 }])
+      assert.deepEqual(rows, [])
     })
   })
 }

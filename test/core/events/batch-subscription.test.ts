@@ -10,18 +10,15 @@ import {
   subscribe,
   subscribeBatch,
 } from '../../../packages/holdfast/src/model/index.ts'
-import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../../packages/holdfast/src/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
-import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
-  emitSteps,
   eventDatabase,
   eventSystem,
   incomingRequest,
@@ -29,7 +26,6 @@ import {
   orders,
   createTestContext,
   type Step,
-  until,
   outboxSize,
 } from '../../support/event-world.ts'
 
@@ -59,8 +55,7 @@ const insert = (tx: unknown, steps: readonly Step[]) =>
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
-  const producerDatabase = await eventDatabase(await engine.fresh())
-  after(() => Promise.all([database.close(), producerDatabase.close()]))
+  after(() => database.close())
 
   /** `placed` goes to a batch handler, which calls `check` last. `noted` goes to an ordinary handler. */
   function createConsumer(maxSize = 100, check = (_steps: readonly Step[]): unknown => undefined) {
@@ -96,7 +91,7 @@ for (const engine of engines) {
         serviceContext,
         incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': BATCH_MEDIA_TYPE }),
       )
-    return { batches, deliver, shop, serviceContext }
+    return { batches, deliver }
   }
 
   const seen = async () =>
@@ -105,7 +100,7 @@ for (const engine of engines) {
     )
 
   describe(`batch subscriptions on ${engine.name}`, () => {
-    beforeEach(() => Promise.all([clear(database), clear(producerDatabase)]))
+    beforeEach(() => clear(database))
 
     test('a batch has at most maxSize events, and commits with the events that it emits', async () => {
       const { batches, deliver } = createConsumer(2)
@@ -142,31 +137,22 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1, 2, 3, 4])
     })
 
-    test('a failing event is isolated, and blocks only its own key', async () => {
-      const { shop, serviceContext } = createConsumer(100, (steps) =>
+    test('C4: the events of a failed batch run again one by one, and a failure stops only its key', async () => {
+      const { batches, deliver } = createConsumer(100, (steps) =>
         assert.ok(steps.every(({ n }) => n !== 2)),
       )
-      const world = manualWorld({
-        float: 0.9,
-        send: (_, { headers, body }) =>
-          receive(serviceContext, incomingRequest(body ?? '', headers)),
-      })
-      const source = createTestContext(
-        { system: shop, service: producer },
-        { world, database: producerDatabase },
-      )
-      await emitSteps(
-        source,
-        'placed',
-        ['a', 'b', 'b', 'c'].map((key, index) => ({ key, n: index + 1 })),
-      )
-      const relay = createRelay(source, httpPush(source))
 
-      relay.start()
-      await until(world, async () => (await outboxSize(producerDatabase)) === 2)
-      await relay.stop()
+      const { body } = await deliver(
+        ['a', 'b', 'b', 'c'].map((key, index) => ({ ...message(index + 1), key })),
+      )
 
-      assert.deepEqual(new Set(await seen()), new Set([1, 4]))
+      const { results } = JSON.parse(new TextDecoder().decode(body))
+      assert.deepEqual(
+        results.map(({ result }: { result: string }) => result),
+        ['done', 'failed', 'later', 'done'],
+      )
+      assert.deepEqual(batches, [[1, 2, 3, 4], [1], [2], [4]])
+      assert.deepEqual(await seen(), [1, 4])
       assert.equal(await outboxSize(database), 2)
     })
 

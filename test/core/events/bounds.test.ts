@@ -3,17 +3,15 @@
  * rejected with a specific error or retried, and none is lost.
  *
  * Both ends share one database and use the real relay, HTTP push and `receive` over a fake network.
- * The tests skip retry delays by updating `due_at` instead of sleeping.
+ * The tests skip retry delays by making the events due instead of sleeping.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { DELIVERIES_MAX } from '../../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { listDeadLetters } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
-import { OUTAGE_ATTEMPTS_MAX } from '../../../packages/holdfast/src/events/relay/retry-policy.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {
@@ -31,11 +29,10 @@ import {
 
 const HOUR_MS = 3_600_000
 
-/**
- * The number of failed deliveries before the cause is removed. It exceeds the attempt limit of a
- * poison message.
- */
-const REJECTIONS = DELIVERIES_MAX + 2
+const MAX_ATTEMPTS = 3
+
+/** The number of failed deliveries before the cause is removed. */
+const REJECTIONS = MAX_ATTEMPTS + 2
 
 /** Builds a step whose note has `letters` characters. */
 const stepWithNote = (length: number) => ({ key: 'é', n: 1, note: 'x'.repeat(length) })
@@ -67,7 +64,9 @@ for (const engine of engines) {
           : { status: 204, headers: {}, body: new Uint8Array() },
     })
     const broker = httpPush(createTestContext({ system, service: orders }, { world, database }))
-    const { serviceContext } = relays.start(broker, world)
+    const { serviceContext } = relays.start(broker, world, database, {
+      retry: { maxAttempts: MAX_ATTEMPTS },
+    })
     return { serviceContext, target, world }
   }
 
@@ -83,6 +82,8 @@ for (const engine of engines) {
     isDone: () => boolean | Promise<boolean>,
   ): Promise<void> => {
     await until(world, async () => {
+      // Pauses and polls take seconds, and each step of `until` costs several statements.
+      world.advance(100)
       await relays.makeDue()
       serviceContext.wake()
       return isDone()
@@ -157,13 +158,13 @@ for (const engine of engines) {
       await emitSteps(edge.serviceContext, 'placed', numberedSteps('k', 3))
       await retryUntil(edge, () => countFailures(edge) >= REJECTIONS)
       const { rows } = await database.query<{ attempts: number; error: string }>(
-        `select attempts, last_error as error from hf.outbox where edge = 'orders>inventory' and last_error is not null`,
+        `select failures as attempts, error from hf.waiting_event where error is not null`,
       )
       aheadMs = 0
       await retryUntil(edge, async () => (await seen()).length === 3)
 
       assert.match(String(rows[0]?.error), /^HF_CLOCK_SKEW/)
-      assert.equal(rows[0]?.attempts, OUTAGE_ATTEMPTS_MAX)
+      assert.equal(rows[0]?.attempts, 0)
       assert.deepEqual(await seen(), [1, 2, 3])
       assert.deepEqual(await listDeadLetters(database), [])
     })
@@ -186,9 +187,9 @@ for (const engine of engines) {
       const [dead] = await listDeadLetters(database)
 
       assert.deepEqual(await seen(), [2])
-      assert.equal(dead?.attempts, DELIVERIES_MAX)
+      assert.equal(dead?.attempts, MAX_ATTEMPTS)
       assert.equal(dead?.lastError, 'HF_EVENT_INVALID: orders.placed: n: not an order')
-      assert.ok(countFailures(edge) >= DELIVERIES_MAX)
+      assert.ok(countFailures(edge) >= MAX_ATTEMPTS)
     })
 
     test('a full disk at the consumer loses no event and creates no dead letter', async () => {

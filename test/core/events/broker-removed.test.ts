@@ -1,13 +1,11 @@
 /**
- * Tests that a consumer still delivers its parked events after the system stops using a broker.
+ * Tests that a consumer still delivers its waiting events after the system stops using a broker.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpPush, createRelay } from '../../../packages/holdfast/src/events/index.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { Parking } from '../../../packages/holdfast/src/events/broker/parking.ts'
-import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
+import { enqueueReceived } from '../../../packages/holdfast/src/execution/outbox/index.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
 import {
@@ -24,7 +22,7 @@ import {
 const MAINTENANCE_INTERVAL_MS = 1_200_000
 
 for (const name of ['inventory', 'mail']) {
-  test(`events that ${name} parked are delivered after the broker is removed`, async () => {
+  test(`events that wait at ${name} are delivered after the broker is removed`, async () => {
     await using connections = await pglite.fresh()
     const database = await eventDatabase(connections)
     const { system } = eventSystem()
@@ -38,18 +36,10 @@ for (const name of ['inventory', 'mail']) {
     })
     const serviceContext = createTestContext({ system, service }, { world, database })
     const inbox = createServiceServer(serviceContext)
-    const edge = `orders>${name}`
-    const message = {
-      ...createMessage(1, 'a'),
-      edge,
-      time: new Date(world.clock.wallMs()).toISOString(),
-    }
-    const failure = new HoldfastError('HF_HANDLER_FAILED', { detail: 'not ready' })
-    await new Parking(serviceContext, { edge, partition: partitionOf(message) }, []).park(
-      message,
-      failure,
-    )
-    await database.query(`update hf.outbox set created_at = created_at - interval '2 minutes'`)
+    const { id, key, payload, event, traceparent } = createMessage(1, 'a')
+    const headers = { event, traceparent, time: new Date(world.clock.wallMs()).toISOString() }
+    const received = { id, key, payload, headers, bytes: 20, ageMs: 120_000 }
+    await enqueueReceived(database, `orders>${name}`, [received], [])
     const relay = createRelay(serviceContext, httpPush(serviceContext))
 
     relay.start()

@@ -1,24 +1,33 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import {
   withPrepare,
   contract,
+  external,
   service,
   sql,
+  type SqlExecutor,
   system,
   subscribe,
 } from '../../../packages/holdfast/src/model/index.ts'
 import { currentContext } from '../../../packages/holdfast/src/telemetry/index.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
+import type {
+  IncomingRequest,
+  WireResponse,
+} from '../../../packages/holdfast/src/base/world/index.ts'
 import {
+  BATCH_MEDIA_TYPE,
   EVENT_MEDIA_TYPE,
   writeEnvelope,
+  writeEnvelopes,
 } from '../../../packages/holdfast/src/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/service-context.ts'
+import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -30,6 +39,7 @@ import {
   createTestContext,
   until,
   outboxSize,
+  type Step,
 } from '../../support/event-world.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
@@ -52,6 +62,9 @@ for (const engine of engines) {
     const { system: shop, inventory: one } = eventSystem()
     return createTestContext({ system: shop, service: one }, { world: manualWorld(), database })
   }
+
+  const recorded = async () =>
+    (await database.query<Step>('select n from seen order by n')).rows.map(({ n }) => n)
 
   describe(`receive on ${engine.name}`, () => {
     beforeEach(() => clear(database))
@@ -222,18 +235,25 @@ for (const engine of engines) {
         assert.equal(parseProblem(response)['code'], 'HF_DB_LOCK_TIMEOUT')
       })
 
-    test('C5: an unreachable dependency is reported as such, not as a delivery that was never sent', async () => {
-      const serviceContext = createPreparingConsumer(database, () => {
-        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'the dependency is unreachable' })
+    for (const [thrown, status, code, result] of [
+      ['HF_CIRCUIT_OPEN', 503, 'HF_DEPENDENCY_UNAVAILABLE', 'later'],
+      ['HF_CALL_NOT_SENT', 500, 'HF_HANDLER_FAILED', 'failed'],
+    ] as const) {
+      test(`C5: ${thrown} in a prepare step is reported as ${code}, not as the consumer's own`, async () => {
+        const serviceContext = createPreparingConsumer(database, () => {
+          throw new HoldfastError(thrown, { detail: 'the dependency is unreachable' })
+        })
+
+        const response = await post(serviceContext, { ...placed, edge: 'orders>preparer' })
+
+        assert.deepEqual(
+          [response.status, parseProblem(response)['code'], resultsOf(response)],
+          [status, code, [result]],
+        )
       })
+    }
 
-      const response = await post(serviceContext, { ...placed, edge: 'orders>preparer' })
-
-      assert.equal(response.status, 503)
-      assert.equal(parseProblem(response)['code'], 'HF_DEPENDENCY_UNAVAILABLE')
-    })
-
-    test('C6: the consumer responds by the deadline if a dependency hangs or the request body never ends', async () => {
+    test('C6: the consumer responds by the deadline if a dependency, the request body or the inbox lookup hangs', async () => {
       const never = new Promise<never>(() => {})
       const serviceContext = createPreparingConsumer(database, () => never)
       const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '900' }
@@ -242,17 +262,22 @@ for (const engine of engines) {
         headers,
       )
       const codes: unknown[] = []
+      const stuck = {
+        ...createConsumer({ ...database, queryAll: () => never }, record),
+        world: serviceContext.world,
+      }
 
-      for (const request of [shop, { ...shop, readBody: () => never }])
-        void receive(serviceContext, request).then((response) =>
+      for (const [consumer, request] of [
+        [serviceContext, shop],
+        [serviceContext, { ...shop, readBody: () => never }],
+        [stuck, batchOf(['a', 'b'], { 'holdfast-deadline-ms': '900' })],
+      ] as const)
+        void receive(consumer, request).then((response) =>
           codes.push(parseProblem(response)['code']),
         )
-      await until(serviceContext.world, () => codes.length === 2)
+      await until(serviceContext.world, () => codes.length === 3)
 
-      assert.deepEqual(
-        new Set(codes),
-        new Set(['HF_DEADLINE_EXPIRED', 'HF_DEPENDENCY_UNAVAILABLE']),
-      )
+      assert.deepEqual(new Set(codes), new Set(['HF_DEADLINE_EXPIRED']))
     })
 
     test('a request that is not a CloudEvent is rejected with all of its issues', async () => {
@@ -310,6 +335,62 @@ for (const engine of engines) {
       assert.equal(parseProblem(response)['code'], 'HF_DB_UNREACHABLE')
     })
 
+    test('C4: each event has its own result, and a failure stops only its key', async () => {
+      const serviceContext = createConsumer(database, async (tx, step) => {
+        await record(tx, step)
+        if (step.n === 2) throw new TypeError('no such product')
+      })
+
+      const response = await receive(serviceContext, batchOf(['a', 'a', 'a', 'b']))
+
+      assert.equal(response.status, 500)
+      assert.deepEqual(resultsOf(response), ['done', 'failed', 'later', 'done'])
+      assert.deepEqual(await recorded(), [1, 4])
+    })
+
+    test("R3: only a producer of the system receives an exception's message", async () => {
+      const own = createConsumer(database, () => Promise.reject(new TypeError('no such product')))
+      const shop = system('shop', { services: [own.service], external: [external(orders)] })
+      const request = batchOf(['a'])
+
+      const trusted = JSON.stringify(parseProblem(await receive(own, request)))
+      const thirdParty = JSON.stringify(
+        parseProblem(await receive({ ...own, system: shop }, request)),
+      )
+
+      assert.match(trusted, /TypeError: no such product/)
+      assert.match(thirdParty, /"failed".*TypeError/)
+      assert.doesNotMatch(thirdParty, /no such product/)
+    })
+
+    test('C6: after an early response, a running handler commits, no other starts, and a drain waits', async () => {
+      const started = Promise.withResolvers<void>()
+      const mayEnd = Promise.withResolvers<void>()
+      const serviceContext = createConsumer(database, async (tx, step) => {
+        await record(tx, step)
+        if (step.n !== 2) return
+        started.resolve()
+        await mayEnd.promise
+      })
+      const server = createServiceServer(serviceContext)
+      let isDrained = false
+
+      const responding = server.handle(batchOf(['a', 'a', 'a'], { prefer: 'wait=1' }))
+      await started.promise
+      serviceContext.world.advance(1_000)
+      const response = await responding
+      const draining = server.drain().then(() => (isDrained = true))
+      serviceContext.world.advance(1_000)
+      await setImmediate()
+      const hasWaited = !isDrained
+      mayEnd.resolve()
+      await draining
+
+      assert.deepEqual([response.status, resultsOf(response)], [503, ['done', 'later', 'later']])
+      assert.ok(hasWaited)
+      assert.deepEqual(await recorded(), [1, 2])
+    })
+
     if (!engine.isConcurrent) return
 
     test('C2: exactly one of twenty concurrent deliveries takes effect', async () => {
@@ -324,8 +405,6 @@ for (const engine of engines) {
       assert.equal(firsts.length, 1)
       assert.equal(await outboxSize(database), 1)
     })
-
-    if (!engine.isConcurrent) return
 
     test('C2: a duplicate that arrives while the first delivery runs waits for it and has no effect', async () => {
       const started = Promise.withResolvers<void>()
@@ -353,6 +432,35 @@ for (const engine of engines) {
       )
       assert.equal(runs, 1)
     })
+
+    test('C3: the handler of a racing duplicate in a batch starts, but none of its SQL runs', async () => {
+      const written = Promise.withResolvers<void>()
+      const mayEnd = Promise.withResolvers<void>()
+      let starts = 0
+      const serviceContext = createConsumer(database, async (tx, step) => {
+        if (step.n === 1) starts += 1
+        await record(tx, step)
+        written.resolve()
+        await mayEnd.promise
+      })
+
+      const first = receive(serviceContext, batchOf(['a']))
+      await written.promise
+      const second = receive(serviceContext, batchOf(['a', 'a']))
+      while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
+      mayEnd.resolve()
+      const responses = await Promise.all([first, second])
+
+      assert.deepEqual([starts, ...responses.map(({ status }) => status)], [2, 204, 204])
+      // An insert that was rolled back would have left a gap in the sequence.
+      const { rows } = await database.query(
+        'select n, place - min(place) over () as offset from seen order by place',
+      )
+      assert.deepEqual(rows, [
+        { n: 1, offset: 0 },
+        { n: 2, offset: 1 },
+      ])
+    })
   })
 }
 
@@ -364,20 +472,42 @@ async function post(serviceContext: ServiceContext, message: Message): Promise<W
   return receive(serviceContext, incomingRequest(writeEnvelope(message, 'orders'), headers))
 }
 
+/** Builds a delivery with one event for each key. The events are numbered from 1. */
+function batchOf(keys: readonly string[], headers = {}): IncomingRequest {
+  const messages = keys.map((key, index) => {
+    const n = index + 1
+    return { ...placed, id: `event-${n}`, key, payload: { key, n } }
+  })
+  const body = writeEnvelopes(messages, 'orders')
+  return incomingRequest(body, { 'content-type': BATCH_MEDIA_TYPE, ...headers })
+}
+
+function resultsOf(response: WireResponse): readonly unknown[] {
+  return [parseProblem(response)['results']].flat().map((each) => Object(each).result)
+}
+
+async function record(tx: SqlExecutor, { key, n }: Step): Promise<void> {
+  await tx.query('insert into seen (key, n) values ($1, $2)', [key, n])
+}
+
 function parseProblem({ body }: WireResponse): Readonly<Record<string, unknown>> {
   // Callers pass only responses that contain problem details.
   return JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>
 }
 
 /** Creates a consumer whose handler is `work`. */
-function createConsumer(database: ServiceContext['database'], work: () => Promise<void>) {
-  const { orders: source, inventory } = eventSystem()
-  const consumer = service(contract('inventory', {}), inventory.db, {
+function createConsumer(
+  database: ServiceContext['database'],
+  work: (tx: SqlExecutor, step: Step) => Promise<void>,
+) {
+  const db = sql({ migrations: new URL('file:///nowhere/') })
+  const consumer = service(contract('inventory', {}), db, {
     handlers: {},
-    subscriptions: [subscribe(orders.placed, work)],
+    subscriptions: [subscribe(orders.placed, ({ tx, event }) => work(tx, event))],
   })
-  const shop = system('shop', { services: [source, consumer] })
-  return createTestContext({ system: shop, service: consumer }, { world: manualWorld(), database })
+  const shop = system('shop', { services: [eventSystem().orders, consumer] })
+  const world = manualWorld()
+  return { ...createTestContext({ system: shop, service: consumer }, { world, database }), world }
 }
 
 /** Creates a consumer that runs `prepare` before the transaction and stores its result. */

@@ -9,6 +9,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
+import { EdgeSender } from '../../../packages/holdfast/src/events/delivery/edge-sender.ts'
+import { EventQueue } from '../../../packages/holdfast/src/events/delivery/event-queue.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
@@ -125,7 +127,7 @@ if (engines.includes(pglite)) {
       'begin isolation level',
       'insert into hf.outbox',
       'commit',
-      'select dated as',
+      'with fetched as',
       'begin isolation level',
       'insert into hf.inbox',
       'insert into seen',
@@ -176,7 +178,7 @@ if (engines.includes(pglite)) {
 type Cost = readonly [statements: number, roundTrips: number, commits: number]
 
 const isFromRelay = (texts: readonly string[]): boolean =>
-  texts.some((text) => text.includes('enable_seqscan'))
+  texts.some((text) => text.includes('synchronous_commit'))
 
 /** Counts what was sent since the last call. Each round trip of the relay is a transaction. */
 function takeCost(recorded: RecordedPool): Cost {
@@ -216,7 +218,7 @@ const COSTS: readonly {
     name: '20 events',
     event: 'placed',
     count: 20,
-    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [80, 60, 20] },
+    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [82, 41, 20] },
   },
   {
     name: '20 events of a batch subscription',
@@ -229,7 +231,7 @@ const COSTS: readonly {
     event: 'placed',
     count: 1,
     options: { at: new Date(0) },
-    expected: { emit: [3, 1, 1], relay: [7, 3, 3], consumer: [4, 3, 1] },
+    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [4, 3, 1] },
   },
 ]
 
@@ -255,7 +257,11 @@ if (engines.includes(postgres)) {
   const producer = createTestContext({ system, service: orders }, { world, database: from })
   const [edge] = system.eventEdges
   assert.ok(edge)
-  const dispatcher = new Dispatcher(producer, httpPush(producer), edge, () => [])
+  const dispatcher = new Dispatcher(
+    producer,
+    new EdgeSender(producer, httpPush(producer), edge),
+    new EventQueue(producer, []),
+  )
 
   for (const { name, event, count, options, expected } of COSTS) {
     test(`the statements, round trips and commits of ${name}`, async () => {
@@ -271,11 +277,10 @@ if (engines.includes(postgres)) {
       const emit = takeCost(producerPool)
       await dispatcher.dispatch([0, 1, 2, 3], {
         shouldContinue: () => true,
-        isRecoveringFromCrash: () => false,
+        followsCrash: false,
         hasNewRows: () => false,
         beforeFetch: () => {},
-        onDelivered: () => {},
-        onFailedRows: () => {},
+        onRemoved: () => {},
         watermarkOf: noWatermark,
       })
 

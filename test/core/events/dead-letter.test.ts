@@ -4,16 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import {
   listDeadLetters,
   redrive,
-  createRelay,
   getDeadLetterDetails,
   skip,
 } from '../../../packages/holdfast/src/events/index.ts'
 import { engines } from '../../support/databases.ts'
 import {
+  DEAD,
   EDGE,
+  queueOutbox,
   Relays,
   numberedSteps,
   recordingBroker,
@@ -30,9 +32,6 @@ import {
   outboxSize,
 } from '../../support/event-world.ts'
 
-const DEAD_LETTER_FIRST = `update hf.outbox set due_at = 'infinity', attempts = 12, last_error = 'poison'
-  where edge = '${EDGE}' and (payload ->> 'n')::int = 1`
-
 const operator = { by: 'ada', reason: 'order was cancelled by phone' }
 
 for (const engine of engines) {
@@ -41,7 +40,7 @@ for (const engine of engines) {
   const relays = new Relays(database)
 
   /** Emits three events with one key, dead-letters the first, and returns its ID. */
-  const createDeadLetter = async (): Promise<string> => {
+  const createDeadLetter = async (release = DEAD): Promise<string> => {
     const { system, orders: service } = eventSystem()
     await emitSteps(
       createTestContext({ system, service }, { world: manualWorld(), database }),
@@ -49,9 +48,11 @@ for (const engine of engines) {
       numberedSteps('k', 3),
     )
     await database.query(`delete from hf.outbox where edge <> '${EDGE}'`)
-    await database.query(DEAD_LETTER_FIRST)
-    const [letter] = await listDeadLetters(database)
-    return letter?.id ?? ''
+    await queueOutbox(database, release)
+    const { rows } = await database.query<{ id: string }>(
+      'select event_id as id from hf.waiting_event order by seq',
+    )
+    return rows[0]?.id ?? ''
   }
 
   const audit = async (): Promise<Record<string, unknown>[]> => {
@@ -104,7 +105,10 @@ for (const engine of engines) {
       const broker = recordingBroker()
 
       await redrive(database, { id }, operator)
-      await database.query(DEAD_LETTER_FIRST)
+      await database.query(
+        `update hf.waiting_event set status = 'parked', error = 'again', wake_at = null where event_id = $1`,
+        [id],
+      )
       await redrive(database, { id }, operator)
       relays.start(broker, world)
       await until(world, async () => (await outboxSize(database)) === 0)
@@ -114,7 +118,7 @@ for (const engine of engines) {
       assert.deepEqual(
         records.map((each) => each['payload']),
         [null, null],
-        'the record of a redrive has no payload, because the outbox still holds it',
+        'the record of a redrive has no payload, because the queue still holds it',
       )
     })
 
@@ -126,67 +130,64 @@ for (const engine of engines) {
         [redrive, 'HF_EVENT_EXPIRED: 10 days old', 0],
       ] as const) {
         await clear(database)
-        const id = await createDeadLetter()
+        const id = await createDeadLetter({ ...DEAD, error })
         await database.query(
-          `update hf.outbox set created_at = created_at - interval '10 days', last_error = $1 where last_error is not null`,
-          [error],
-        )
-        await database.query(
-          `update hf.outbox set created_at = created_at - interval '10 days' where last_error is null`,
+          `update hf.waiting_event set enqueued_at = enqueued_at - interval '10 days'`,
         )
 
-        await decide(database, { id }, operator, { blocking: [`${EDGE} orders.placed`] })
+        await decide(database, { id }, operator)
 
-        const { rows } = await database.query(`select 1 from hf.outbox where headers ? 'since'`)
+        const { rows } = await database.query(
+          `select 1 from hf.waiting_event where headers ? 'since'`,
+        )
         assert.equal(rows.length, expected, error)
       }
     })
 
     test('K2: forceExpired resets the age of any redriven event', async () => {
-      const id = await createDeadLetter()
+      const id = await createDeadLetter({ ...DEAD, error: 'HF_EVENT_EXPIRED: 10 days old' })
 
-      await redrive(database, { id }, operator, { blocking: [], forceExpired: true })
+      await redrive(database, { id }, operator, { forceExpired: true })
 
       const { rows } = await database.query<{ n: number }>(
-        `select (payload ->> 'n')::int as n from hf.outbox where headers ? 'since'`,
+        `select (payload ->> 'n')::int as n from hf.waiting_event where headers ? 'since'`,
       )
       assert.deepEqual(rows, [{ n: 1 }])
     })
 
-    test('only dead letters can be skipped', async () => {
-      await createDeadLetter()
+    test('a failing event can be skipped, but not the events behind it', async () => {
+      await createDeadLetter({ ...DEAD, status: 'scheduled', due: { inMs: 60_000 } })
 
       const count = await skip(database, { edge: EDGE }, operator)
 
       assert.deepEqual([count, await outboxSize(database)], [1, 2])
     })
 
-    test('Q2: a dead letter blocks its key, unless the subscription sets onDeadLetter to skip', async () => {
-      for (const onDeadLetter of ['block', 'skip'] as const) {
-        await clear(database)
-        await createDeadLetter()
+    for (const onDeadLetter of ['block', 'skip'] as const) {
+      test(`a dead letter ${onDeadLetter === 'block' ? 'holds' : 'gives up'} its key when onDeadLetter is ${onDeadLetter}`, async () => {
         const world = manualWorld()
-        const broker = recordingBroker()
-        const { system, orders: service } = eventSystem(() => {}, { onDeadLetter })
-        const relay = createRelay(
-          createTestContext({ system, service }, { world, database }),
-          broker,
-        )
+        const broker = recordingBroker(({ edge }) => {
+          if (edge === EDGE && sentSteps(broker, EDGE).length === 1)
+            throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'no' })
+        })
+        const { serviceContext } = relays.start(broker, world, database, {
+          onDeadLetter,
+          retry: [],
+        })
+        const steps = numberedSteps('k', 3)
 
-        relay.start()
-        await emitSteps(createTestContext({ system, service }, { world, database }), 'noted', [
-          { key: '', n: 9 },
-        ])
-        await until(world, () => broker.sent.some(({ event }) => event === 'orders.noted'))
-        await until(
-          world,
-          async () => (await outboxSize(database)) === (onDeadLetter === 'block' ? 3 : 1),
-        )
-        await relay.stop()
+        await emitSteps(serviceContext, 'placed', steps.slice(0, 2))
+        await until(world, async () => (await listDeadLetters(database)).length === 1)
+        await emitSteps(serviceContext, 'placed', steps.slice(2))
+        const endMs = world.clock.monotonicMs() + 3_000
+        await until(world, () => world.clock.monotonicMs() > endMs)
 
-        const placed = sentSteps(broker, EDGE).filter(({ n }) => n < 9)
-        assert.deepEqual(placed, onDeadLetter === 'block' ? [] : numberedSteps('k', 3).slice(1))
-      }
-    })
+        assert.deepEqual(
+          sentSteps(broker, EDGE),
+          onDeadLetter === 'block' ? steps.slice(0, 1) : steps,
+        )
+        assert.equal(await outboxSize(database), onDeadLetter === 'block' ? 3 : 1)
+      })
+    }
   })
 }

@@ -53,17 +53,17 @@ const handlerError = (trace: string): string =>
  * Inserts three dead letters with one cause, one with another cause, and a healthy event that the
  * first one blocks.
  */
-const INSERT_DEAD_LETTERS = `insert into hf.outbox (edge, partition, id, key, payload, headers, due_at, attempts, last_error)
-  select $1, 0, 'id-' || n, key, jsonb_build_object('n', n), '{"event":"orders.paid"}',
-    case when last_error is not null then 'infinity'::timestamptz end, 12, last_error
+const INSERT_DEAD_LETTERS = `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, failures, error)
+  select $1, '', hf.inbox_id($1, 'id-' || n), 'id-' || n, key, jsonb_build_object('n', n), '{"event":"orders.paid"}',
+    case when error is null then 'blocked' when n = 2 then 'failed' else 'parked' end, 12, error
   from (values (1, 'a', '${handlerError('4bf92f3577b34da6a3ce929d0e0e4736')}'),
     (2, 'b', '${handlerError('ebdeabbc314671e6e646d2dcab9b3962')}'),
     (3, 'b', '${handlerError('0e05aed14062d23abae1f3b907508fe7')}'),
-    (4, 'c', 'HF_EVENT_INVALID: orders.paid: no total'), (5, 'a', null)) as died(n, key, last_error)`
+    (4, 'c', 'HF_EVENT_INVALID: orders.paid: no total'), (5, 'a', null)) as died(n, key, error)`
 
 async function remainingRows(): Promise<readonly string[]> {
   const { rows } = await orders().query<{ line: string }>(
-    `select id || ' ' || coalesce(last_error, 'well') as line from hf.outbox order by seq`,
+    `select event_id || ' ' || coalesce(error, 'well') as line from hf.waiting_event order by event_id`,
   )
   return rows.map(({ line }) => line)
 }
@@ -131,7 +131,7 @@ function failUserLookup(): never {
 
 describe('holdfast dead-letters', () => {
   beforeEach(async () => {
-    await orders().query('truncate hf.outbox, hf.inbox, hf.subscription')
+    await orders().query('truncate hf.waiting_event, hf.inbox, hf.subscription')
     await orders().query(INSERT_DEAD_LETTERS, [EDGE])
   })
 
@@ -151,10 +151,9 @@ describe('holdfast dead-letters', () => {
     )
   })
 
-  test('list shows events that keep failing but are not dead letters', async () => {
+  test('events that keep failing are listed, and can be skipped', async () => {
     await orders().query(
-      `update hf.outbox set due_at = clock_timestamp(), attempts = 1, key = '',
-         created_at = created_at - interval '2 minutes' where last_error is not null`,
+      `update hf.waiting_event set status = 'scheduled', failures = 1, ordering_key = '' where error is not null`,
     )
 
     const { code, out } = await holdfast('list')
@@ -164,13 +163,13 @@ describe('holdfast dead-letters', () => {
     assert.match(out, /\nno dead letters, but 4 failing events\n$/)
     assert.match((await holdfast('show', 'id-1')).out, /isDead +false\n[^]*"n": 1/)
     const skipped = await holdfast('skip', 'id-1', '--reason', 'stale', '--yes')
-    assert.match(skipped.out, /is still being retried/)
-    assert.equal((await remainingRows()).length, 5)
+    assert.match(skipped.out, /\n1 skipped\n$/)
+    assert.equal((await remainingRows()).length, 4)
   })
 
   test('list names the tenants, and redrive can select one', async () => {
     await orders().query(
-      `update hf.outbox set headers = headers || jsonb_build_object('account', 'tenant-' || key)`,
+      `update hf.waiting_event set headers = headers || jsonb_build_object('account', 'tenant-' || ordering_key)`,
     )
 
     assert.match((await holdfast('list')).out, /3 dead with 2 keys, .*, for tenant-b and 1 more\n/)
@@ -187,7 +186,7 @@ describe('holdfast dead-letters', () => {
 
   test('events for a renamed subscriber are listed, and remain until they are purged', async () => {
     await orders().query(
-      `update hf.outbox set edge = 'orders>stock', created_at = created_at - interval '2 days', due_at = null, last_error = null`,
+      `update hf.waiting_event set name = 'orders>stock', enqueued_at = enqueued_at - interval '2 days', status = 'ready', wake_at = now(), error = null`,
     )
     const purgeArgs = ['purge', 'orders>stock', '--reason', 'counted by hand']
 
@@ -215,7 +214,7 @@ describe('holdfast dead-letters', () => {
       [EDGE],
     )
     await orders().query(
-      `update hf.outbox set headers = '{"event":"orders.gone"}' where id = 'id-4'`,
+      `update hf.waiting_event set headers = '{"event":"orders.gone"}' where event_id = 'id-4'`,
     )
     const retireArgs = ['purge', EDGE, '--reason', 'removed']
 
@@ -239,10 +238,7 @@ describe('holdfast dead-letters', () => {
     const redriven = await holdfast('redrive', '--code', 'HF_HANDLER_FAILED')
     const skipped = await holdfast('skip', 'id-1', '--reason', 'refunded')
 
-    assert.match(
-      redriven.out,
-      /Nothing was changed\. Pass --yes to redrive 3 dead letters in order/,
-    )
+    assert.match(redriven.out, /Nothing was changed\. Pass --yes to redrive 3 events in order/)
     assert.match(skipped.out, /key a {2}blocks 1 later event\nNothing was changed/)
     assert.deepEqual(await remainingRows(), before)
     assert.match(
@@ -296,7 +292,10 @@ describe('holdfast dead-letters', () => {
 
     assert.match(shown.out, /blockedCount +1\n/)
     assert.match(shown.out, /payload +\{\n {2}"n": 1\n\}/)
-    assert.deepEqual([unknown.code, unknown.out], [1, 'no dead letter has the ID missing\n'])
+    assert.deepEqual(
+      [unknown.code, unknown.out],
+      [1, 'no dead letter or failing event has the ID missing\n'],
+    )
     assert.equal(wrong.code, 2)
     assert.match(wrong.errors, /unknown event edge 'orders>missing'\. Valid edges: /)
   })

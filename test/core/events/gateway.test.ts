@@ -5,7 +5,7 @@
  *
  * The tests use a real relay and HTTP push, and the fake network acts as the gateway. There is only
  * one event, so the relay cannot infer the cause from other deliveries. Retry delays are skipped by
- * updating `due_at`.
+ * making the event due.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -34,14 +34,24 @@ const database = await eventDatabase(await pglite.fresh())
 after(() => database.close())
 const relays = new Relays(database)
 
+const MAX_ATTEMPTS = 3
+
 /** Emits one event to a consumer behind `send`, and retries it until `isDone` returns true. */
 async function deliverUntil(send: Network['send'], isDone: () => Promise<boolean>): Promise<void> {
-  const world = manualWorld({ float: 0.002, send })
+  const world = manualWorld({
+    float: 0.002,
+    send: async (origin, request) =>
+      origin === 'http://inventory' ? send(origin, request) : htmlResponse(204),
+  })
   const { system, orders: service } = eventSystem()
   const broker = httpPush(createTestContext({ system, service }, { world, database }))
-  const { serviceContext, relay } = relays.start(broker, world)
-  await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }])
+  const { serviceContext, relay } = relays.start(broker, world, database, {
+    retry: { maxAttempts: MAX_ATTEMPTS },
+  })
+  await emitSteps(serviceContext, 'placed', [{ key: 'k', n: 1 }])
   await until(world, async () => {
+    // Pauses and polls take seconds, and each step of `until` costs several statements.
+    world.advance(100)
     await relays.makeDue()
     relay.wake()
     return isDone()
@@ -54,15 +64,15 @@ describe('behind a gateway', () => {
 
   for (const status of [502, 503]) {
     test(`a long outage with status ${status} dead-letters no event`, async () => {
-      let [attempts, isUnreachable] = [0, true]
+      let [requests, isUnreachable] = [0, true]
       let dead: readonly DeadLetter[] = []
-      const send: Network['send'] = async (_, { method }) => {
-        if (method === 'POST') attempts += 1
+      const send: Network['send'] = async () => {
+        requests += 1
         return isUnreachable ? htmlResponse(status) : htmlResponse(204)
       }
 
       await deliverUntil(send, async () => {
-        if (attempts >= 20 || dead.length > 0) isUnreachable = false
+        if (requests >= 20 || dead.length > 0) isUnreachable = false
         dead = await listDeadLetters(database)
         return dead.length > 0 || (await outboxSize(database)) === 0
       })
@@ -71,7 +81,7 @@ describe('behind a gateway', () => {
     })
   }
 
-  test('an event that crashes its consumer is dead-lettered after twelve attempts', async () => {
+  test('an event that crashes its consumer is dead-lettered after its attempts', async () => {
     let [crashes, downFor] = [0, 0]
     const send: Network['send'] = async (_, { method }) => {
       if (downFor > 0) {
@@ -90,7 +100,7 @@ describe('behind a gateway', () => {
     )
 
     const [dead] = await listDeadLetters(database)
-    assert.equal(dead?.attempts, 12)
+    assert.equal(dead?.attempts, MAX_ATTEMPTS)
   })
 })
 
@@ -99,17 +109,17 @@ describe('a consumer that times out', () => {
   afterEach(() => relays.stop())
 
   for (const code of ['HF_DB_TIMEOUT', 'HF_DEADLINE_EXPIRED'] as const) {
-    /** Delivers an event that fails with `code` twenty times, or until it becomes a dead letter. */
+    /** Delivers an event that fails with `code`, for twenty requests or until it becomes a dead letter. */
     const deliverWithReadiness = async (ready: 200 | 503): Promise<readonly DeadLetter[]> => {
-      let attempts = 0
+      let requests = 0
       const send: Network['send'] = async (_, { method }) => {
+        requests += 1
         if (method !== 'POST') return htmlResponse(ready)
-        attempts += 1
         return problemReply(new HoldfastError(code, { detail: 'late' }), 'trace')
       }
       await deliverUntil(
         send,
-        async () => attempts >= 20 || (await listDeadLetters(database)).length > 0,
+        async () => requests >= 20 || (await listDeadLetters(database)).length > 0,
       )
       return listDeadLetters(database)
     }
@@ -118,10 +128,10 @@ describe('a consumer that times out', () => {
       assert.deepEqual(await deliverWithReadiness(503), [])
     })
 
-    test(`${code} dead-letters an event that always times out after twelve attempts`, async () => {
+    test(`${code} dead-letters an event that always times out after its attempts`, async () => {
       const [dead] = await deliverWithReadiness(200)
 
-      assert.equal(dead?.attempts, 12)
+      assert.equal(dead?.attempts, MAX_ATTEMPTS)
     })
   }
 })

@@ -9,7 +9,6 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { LowWatermarks } from '../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
-import { redrive } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { deleteAndFetch } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { pglite, postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
@@ -52,7 +51,7 @@ async function fetchIds(watermarks: LowWatermarks): Promise<string[]> {
   const { messages } = await deleteAndFetch(
     database,
     { edge: EDGE, partitions: [0] },
-    { limit: 10, skips: [], delivered: [], watermarkOf: (partition) => watermarks.get(partition) },
+    { limit: 10, delivered: [], watermarkOf: (partition) => watermarks.get(partition) },
   )
   return messages.map(({ id }) => id)
 }
@@ -165,21 +164,6 @@ test('W1: concurrent writers that commit in any order leave no row below the wat
   await all
 
   assert.ok((await advanceFully(watermarks, world)) > 0n)
-})
-
-test('a redriven dead letter below the watermark is fetched before later events of its key', async () => {
-  const { world, watermarks } = await setUp()
-  await database.query(INSERT, [['dead', 'next'], 'k'])
-  await database.query(
-    `update hf.outbox set due_at = 'infinity', last_error = 'HF_X: no' where id = 'dead'`,
-  )
-  assert.ok((await advanceFully(watermarks, world)) > (await seqOf('dead')))
-
-  await redrive(database, {}, { by: 'ada', reason: 'repaired' })
-
-  assert.deepEqual(await fetchIds(watermarks), ['dead'])
-  await database.query(REMOVE, [['dead']])
-  assert.deepEqual(await fetchIds(watermarks), ['next'])
 })
 
 test('W3: the periodic full scan finds a row that was manually made pending below the watermark', async () => {

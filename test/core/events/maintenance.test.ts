@@ -74,7 +74,7 @@ test('a maintenance run scans each inbox block once, however many rows are retai
   const serviceContext = createTestContext({ system, service }, { world, database: explaining })
   const maintenance = new Maintenance(serviceContext, {
     onError: (error) => assert.ifError(error),
-    onParkedEdge: () => {},
+    onIncomingEvents: () => {},
   })
 
   maintenance.start()
@@ -100,7 +100,7 @@ async function purgeRanges(deletedPerRange: number): Promise<number> {
   const serviceContext = createTestContext({ system, service }, { world, database: large })
   const maintenance = new Maintenance(serviceContext, {
     onError: (error) => assert.ifError(error),
-    onParkedEdge: () => {},
+    onIncomingEvents: () => {},
   })
   maintenance.start()
   world.advance(1_200_000)
@@ -125,7 +125,7 @@ test('orphaned events are reported with their edge and count', async () => {
   const reported: string[] = []
   const maintenance = new Maintenance(createTestContext({ system, service }, { world, database }), {
     onError: (error) => reported.push(String(error)),
-    onParkedEdge: () => {},
+    onIncomingEvents: () => {},
   })
 
   maintenance.start()

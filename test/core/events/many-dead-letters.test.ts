@@ -16,14 +16,14 @@ import { eventDatabase, outboxSize } from '../../support/event-world.ts'
 
 const KEYS = 50_000
 
-const FETCH_OPTIONS = { limit: 10, skips: [], delivered: [] }
+const FETCH_OPTIONS = { limit: 10, delivered: [] }
 
-/** Inserts `KEYS` events into one partition, each with its own key. */
+/** Inserts `KEYS` waiting events, each with its own key. */
 async function fill(database: Database, id: string, error: string | null): Promise<void> {
   await database.query(
-    `insert into hf.outbox (edge, partition, id, key, payload, headers, last_error, due_at, created_at)
-     select $1, 0, $2 || n, 'order-' || n, '1', '{"event":"orders.placed"}', $3::text,
-       case when $3::text is not null then 'infinity'::timestamptz end, clock_timestamp() - interval '2 days'
+    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, error, status, enqueued_at)
+     select $1, '', hf.inbox_id($1, $2 || n), $2 || n, 'order-' || n, '1', '{"event":"orders.placed"}', $3::text,
+       case when $3::text is null then 'blocked' else 'parked' end, clock_timestamp() - interval '2 days'
      from generate_series(1, ${KEYS}) as n`,
     [EDGE, id, error],
     { timeoutMs: 60_000 },
@@ -45,14 +45,14 @@ test('50,000 keys that dead letters block do not delay other keys, and one redri
     { edge: EDGE, partitions: [0] },
     FETCH_OPTIONS,
   )
-  const redriven = await redrive(database, {}, undefined, { blocking: [`${EDGE} orders.placed`] })
+  const redriven = await redrive(database)
   const { rows } = await database.query<{ n: number }>(
-    `select count(*)::int as n from hf.outbox where headers ? 'since'`,
+    `select count(*)::int as n from hf.waiting_event where headers ? 'since'`,
   )
 
   assert.deepEqual(
-    messages.map(({ id }) => id),
-    ['fine'],
+    messages.map(({ id, isBlocked }) => [id, isBlocked]),
+    [['fine', false]],
   )
   assert.equal(redriven, KEYS)
   assert.deepEqual(await listDeadLetters(database), [])

@@ -7,12 +7,21 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
-import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
+import { createRelay } from '../../../packages/holdfast/src/events/index.ts'
+import {
+  contract,
+  service as declareService,
+  sql,
+  subscribe,
+  system as declareSystem,
+  withPrepare,
+} from '../../../packages/holdfast/src/model/index.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,
   Relays,
   numberedSteps,
+  queueOutbox,
   recordingBroker,
   sentSteps,
 } from '../../support/event-relays.ts'
@@ -22,8 +31,10 @@ import {
   eventDatabase,
   eventSystem,
   manualWorld,
+  orders,
   createTestContext,
   HELD_OPEN_TIMEOUT_MS,
+  type Step,
   until,
   outboxSize,
 } from '../../support/event-world.ts'
@@ -37,29 +48,64 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('Q2: later events of a key do not overtake a failed message that is outside the fetched batch', async () => {
+    test('Q2: later events of a key do not overtake one that waits for a retry', async () => {
       const world = manualWorld()
       const broker = recordingBroker()
       const { system, orders: service } = eventSystem()
       const serviceContext = createTestContext({ system, service }, { world, database })
-      const [first = '', ...others] = keysInPartitionZero(150)
-      const more = others.map((key) => ({ key, n: 1 }))
-      await emitSteps(serviceContext, 'placed', [...numberedSteps(first, 2), ...more])
-      // Every key has failed once and is due again. The key under test is due last.
-      await database.query(
-        `update hf.outbox set attempts = 1, last_error = 'x',
-           due_at = clock_timestamp() - case when key = $1 then interval '1 s' else interval '1 m' end
-         where (payload ->> 'n')::int = 1`,
-        [first],
-      )
+      const steps = numberedSteps('k', 3)
+      await emitSteps(serviceContext, 'placed', steps.slice(0, 1))
+      await queueOutbox(database, { status: 'scheduled', due: { inMs: 3_600_000 }, error: 'no' })
+      await emitSteps(serviceContext, 'placed', [...steps.slice(1), { key: 'other', n: 1 }])
 
       relays.start(broker, world)
+      await until(world, async () => (await outboxSize(database)) === 3)
+      await relays.makeDue()
       await until(world, async () => (await outboxSize(database)) === 0)
 
-      assert.deepEqual(
-        sentSteps(broker, EDGE).filter(({ key }) => key === first),
-        numberedSteps(first, 2),
+      assert.deepEqual(sentSteps(broker, EDGE), [{ key: 'other', n: 1 }, ...steps])
+    })
+
+    test('an event with a prepare phase is sent alone, also when it follows one without', async () => {
+      const db = sql({ migrations: new URL('file:///nowhere/') })
+      const source = eventSystem().orders
+      const prepared = withPrepare(
+        async () => {},
+        () => {},
       )
+      const consumer = declareService(contract('inventory', {}), db, {
+        handlers: {},
+        subscriptions: [subscribe(orders.placed, () => {}), subscribe(orders.noted, prepared)],
+      })
+      const shop = declareSystem('shop', { services: [source, consumer] })
+      const [world, broker] = [manualWorld(), recordingBroker()]
+      const batched: string[] = []
+      await database.query(
+        `insert into hf.outbox (edge, partition, id, key, payload, headers)
+         select $1, 0, n, 'k', '1', jsonb_build_object('event', case n when 5 then 'orders.noted' else 'orders.placed' end)
+         from generate_series(1, 6) as n`,
+        [EDGE],
+      )
+      const relay = createRelay(
+        createTestContext({ system: shop, service: source }, { world, database }),
+        {
+          ...broker,
+          async deliverAll(target, messages, timeoutMs) {
+            batched.push(...messages.map(({ id }) => id))
+            await broker.deliverAll?.(target, messages, timeoutMs)
+          },
+        },
+      )
+
+      relay.start()
+      await until(world, async () => (await outboxSize(database)) === 0)
+      await relay.stop()
+
+      assert.deepEqual(
+        broker.sent.map(({ id }) => id),
+        ['1', '2', '3', '4', '5', '6'],
+      )
+      assert.deepEqual(batched, ['2', '3', '4'])
     })
 
     test('with two relays, each partition is sent in order by one relay at a time', async () => {
@@ -149,15 +195,8 @@ for (const engine of engines) {
 
     test('each key is delivered in commit order while many writers and the relay run concurrently', async () => {
       const world = manualWorld()
-      const sent: { key: string; seq: number }[] = []
-      const broker = recordingBroker(async ({ id, edge, key }) => {
-        if (edge !== EDGE) return
-        const { rows } = await database.query<{ seq: number }>(
-          'select seq::int from hf.outbox where id = $1 and edge = $2',
-          [id, edge],
-        )
-        sent.push({ key, seq: rows[0]?.seq ?? -1 })
-      })
+      const broker = recordingBroker()
+      const committed: Step[] = []
       const { serviceContext } = relays.start(broker, world)
       const write = async (n: number) => {
         const key = `k${n % 3}`
@@ -167,6 +206,8 @@ for (const engine of engines) {
             // Some transactions commit slowly. Without the key's lock, others would overtake them.
             await tx.query('select pg_sleep(case when $1 then 0.04 else 0 end)', [n % 5 === 0])
             if (n % 20 === 7) throw new Error('rolled back')
+            // The key is locked until the commit.
+            committed.push({ key, n })
           })
           .catch(() => {})
         serviceContext.wake()
@@ -180,20 +221,11 @@ for (const engine of engines) {
       await until(world, async () => isWritten && (await outboxSize(database)) === 0)
       await all
 
-      assert.equal(sent.length, 114)
-      for (const key of ['k0', 'k1', 'k2']) {
-        const seqs = sent.filter((each) => each.key === key).map((each) => each.seq)
-        assert.deepEqual(
-          seqs,
-          seqs.toSorted((a, b) => a - b),
-        )
-      }
+      assert.equal(committed.length, 114)
+      assert.deepEqual(
+        Map.groupBy(sentSteps(broker, EDGE), ({ key }) => key),
+        Map.groupBy(committed, ({ key }) => key),
+      )
     })
   })
-}
-
-/** Returns keys that all belong to partition 0. */
-function keysInPartitionZero(count: number): string[] {
-  const keys = Array.from({ length: count * 8 }, (_, n) => `p${n}`)
-  return keys.filter((key) => partitionOf({ key, id: '' }) === 0).slice(0, count)
 }

@@ -11,22 +11,22 @@ import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgre
 import { BacklogGauge } from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
 import { LowWatermarks } from '../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
 import {
-  findDuePartitions,
   deleteAndFetch,
-  type FailureUpdate,
-  recordFailures,
-  type OutboxRow,
+  findDueEdges,
 } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
 import {
-  fetchRetries,
-  findDueFlows,
-} from '../../../packages/holdfast/src/execution/outbox/retries.ts'
+  enqueueReceived,
+  findWaiting,
+  moveToQueue,
+  settle,
+  takeAlong,
+} from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
 import {
   NO_WATERMARK,
   type WatermarkLookup,
 } from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { EDGE } from '../../support/event-relays.ts'
+import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'
 
 const ROWS = 20_000
@@ -47,8 +47,8 @@ test('I1: no relay query scans a backlog that the planner does not expect', asyn
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = await eventDatabase(connections)
   await database.query('alter table hf.outbox set (autovacuum_enabled = off)')
-  // At the time of ANALYZE, every row has a due time, as failed events do.
-  await database.query(FILL, [EDGE, 'infinity'])
+  // At the time of ANALYZE, every row has a due time, as delayed events do.
+  await database.query(FILL, [EDGE, '2099-01-01'])
   await database.query('analyze hf.outbox')
   await database.query('delete from hf.outbox')
   await database.query(FILL, [EDGE, null])
@@ -59,7 +59,7 @@ test('I1: no relay query scans a backlog that the planner does not expect', asyn
   const gauge = new BacklogGauge({ database, clock: nodeClock }, eventEdges, bounded)
   const before = await rowsRead(database)
 
-  await findDuePartitions(database, partitions)
+  await findDueEdges(database, partitions)
   await deleteAndFetch(database, { edge: EDGE, partitions: partitionNumbers }, FETCH_OPTIONS)
   await watermarks.advance(partitions)
   const between = await rowsRead(database)
@@ -72,32 +72,94 @@ test('I1: no relay query scans a backlog that the planner does not expect', asyn
   assert.ok(after - between < 3 * COUNTED_MAX + 100, `${after - between} rows were read`)
 })
 
-test('I1: a fetch does not read the failed rows of other keys and flows', async () => {
-  const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
-  const database = await eventDatabase(connections)
-  const group = { edge: EDGE, partitions: [0, 1, 2, 3] }
-  const insert = `insert into hf.outbox (edge, partition, id, key, payload, headers, last_error, due_at)
-    select $1, n % 4, $2 || n, $2 || n, '1', jsonb_build_object('event', 'orders.placed', 'account', $2::text),
-      $3::text, case when $3::text is not null then now() end from generate_series(1, $4::int) as n`
-  await database.query('alter table hf.outbox set (autovacuum_enabled = off)')
-  await database.query(insert, [EDGE, 'early', null, 100])
-  await database.query('analyze hf.outbox')
-  await database.query('delete from hf.outbox')
-  await database.query(insert, [EDGE, 'evil', 'no', ROWS])
-  const options = { ...FETCH_OPTIONS, watermarkOf: await watermarkAboveAll(database) }
-  await database.query(insert, [EDGE, 'acme', 'no', 1])
-  await database.query(insert, [EDGE, 'new', null, 1])
-  const before = await rowsRead(database)
+/** A quarter each are ready, dead letters, blocked behind `hot`, and without a key. The inbox is large too. */
+const FILL_QUEUE = `
+  with consumed as (insert into hf.inbox (kind, id) select hf.inbox_kind('event'), gen_random_uuid() from generate_series(1, ${ROWS}))
+  insert into hf.waiting_event (name, tenant, id, event_id, key, ordering_key, status, wake_at, payload, headers)
+  select $1, '', hf.inbox_id($1, 'w' || n), 'w' || n, 'orders.placed', (array['k' || n, 'k' || n, 'hot', ''])[n % 4 + 1],
+    (array['ready', 'parked', 'blocked', 'ready'])[n % 4 + 1], case when n % 4 in (0, 3) then clock_timestamp() end, '1', '{}'
+  from generate_series(1, ${ROWS}) as n`
 
-  const { messages } = await deleteAndFetch(database, group, options)
-  const { due } = await findDueFlows(database, EDGE, '')
-  const retries = await Promise.all(due.map((flow) => fetchRetries(database, group, flow, 2)))
-  const after = await rowsRead(database)
-  await database.close()
+/** Takes a few events through each statement of the work queue, and returns how much each has read. */
+async function measureQueue(
+  database: Database,
+  addBacklog: () => Promise<unknown>,
+): Promise<Record<string, number>> {
+  const read: Record<string, number> = {}
+  const measure = async <T>(name: string, run: () => Promise<T>): Promise<T> => {
+    const before = await rowsRead(database)
+    const result = await run()
+    read[name] = (await rowsRead(database)) - before
+    return result
+  }
+  await enqueueReceived(
+    database,
+    EDGE,
+    [storedEvent('first', 'hot'), storedEvent('next', 'hot')],
+    [],
+  )
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, key, payload) select $1, 0, key, key, '1' from unnest(array['new', 'hot', '']) as key`,
+    [EDGE],
+  )
+  await addBacklog()
+  const received = ['other', 'hot', ''].map((key) => storedEvent(`received ${key}`, key))
+  const item = await claimEvent(database, 'first')
+  const release = { ...DEAD, status: 'failed' } as const
 
-  assert.deepEqual([messages.length, ...retries.map(({ length }) => length)], [1, 1, 4])
-  assert.ok(after - before < 100, `${after - before} rows were read`)
-})
+  const { messages } = await measure('fetch', () =>
+    deleteAndFetch(database, { edge: EDGE, partitions: [0] }, FETCH_OPTIONS),
+  )
+  const tried = messages.slice(0, 1).map((each) => ({ event: each, release }))
+  await measure('moveToQueue', () => moveToQueue(database, EDGE, messages, tried))
+  await measure('findWaiting', () => findWaiting(database, EDGE, received))
+  await measure('enqueueReceived', () => enqueueReceived(database, EDGE, received, []))
+  const [next, ...others] = await measure('takeAlong', () =>
+    takeAlong(database, item, { events: 10, bytes: 1_000 }),
+  )
+  assert.ok(next)
+  await measure('settle', () =>
+    settle(
+      database,
+      item,
+      [item.event, next],
+      others.slice(0, 1).map((each) => ({ event: each, release })),
+    ),
+  )
+  return read
+}
+
+for (const [plans, whenEmpty, whenFull] of [
+  ['were cached on new tables', 'select', 'select'],
+  ['were cached on tables that are known to be empty', 'vacuum analyze', 'select'],
+  ['have current statistics', 'select', 'analyze'],
+] as const) {
+  test(`I1: no statement scans the waiting events if the plans ${plans}`, async () => {
+    const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
+    const database = await eventDatabase(connections)
+    const slow = { timeoutMs: 60_000 }
+    for (const table of ['outbox', 'waiting_event', 'inbox'])
+      await database.query(`alter table hf.${table} set (autovacuum_enabled = off)`)
+    const connection = await connections.acquire(10_000)
+    await connection.script(whenEmpty)
+    connection.release({ broken: false })
+    await measureQueue(database, async () => {})
+    // Unlike TRUNCATE, this keeps the cached plans.
+    await database.query('delete from hf.waiting_event')
+
+    const read = await measureQueue(database, async () => {
+      await database.query(FILL, [EDGE, null], slow)
+      await database.query(FILL_QUEUE, [EDGE], slow)
+      await database.query(whenFull, [], slow)
+    })
+    await database.close()
+
+    assert.ok(
+      Object.values(read).every((rows) => rows > 0 && rows < 100),
+      JSON.stringify(read),
+    )
+  })
+}
 
 test('I1: delayed events are not read before they are due', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
@@ -112,27 +174,17 @@ test('I1: delayed events are not read before they are due', async () => {
   const partitions = partitionNumbers.map((partition) => ({ edge: EDGE, partition }))
   const before = await rowsRead(database)
 
-  const due = await findDuePartitions(database, partitions, watermarkOf)
+  const due = await findDueEdges(database, partitions, watermarkOf)
   const read = await deleteAndFetch(
     database,
     { edge: EDGE, partitions: partitionNumbers },
     { ...FETCH_OPTIONS, watermarkOf },
   )
   const after = await rowsRead(database)
-  // After a failure, the reader uses its slower query, which must not read the delayed events
-  // either.
-  await recordFailures(database, EDGE, [failureOf(read.messages)])
-  const again = await deleteAndFetch(
-    database,
-    { edge: EDGE, partitions: partitionNumbers },
-    { ...FETCH_OPTIONS, watermarkOf },
-  )
-  const afterFailure = await rowsRead(database)
   await database.close()
 
-  assert.deepEqual([due.length, read.messages.length, again.messages.length], [1, 1, 0])
+  assert.deepEqual([due.size, read.messages.length], [1, 1])
   assert.ok(after - before < 100, `${after - before} rows were read`)
-  assert.ok(afterFailure - after < 100, `${afterFailure - after} rows were read after a failure`)
 })
 
 test('I1: when many events are due at once, a fetch reads little more than it returns', async () => {
@@ -184,7 +236,7 @@ test('I1: a fetch does not read large payloads that it does not return', async (
   assert.ok(after - before < 40 * messages.length, `${after - before} blocks were read`)
 })
 
-const FETCH_OPTIONS = { limit: 10, skips: [], delivered: [] }
+const FETCH_OPTIONS = { limit: 10, delivered: [] }
 
 /**
  * Returns a low watermark above all current rows. Real watermarks also pass rows that have a due
@@ -197,17 +249,11 @@ async function watermarkAboveAll(database: Database): Promise<WatermarkLookup> {
   return () => ({ ...NO_WATERMARK, ready: rows[0]?.seq ?? '' })
 }
 
-function failureOf([message]: readonly OutboxRow[]): FailureUpdate {
-  assert.ok(message)
-  return { ...message, error: 'no', attempts: 1, delayMs: 60_000 }
-}
-
-/** Returns the number of outbox rows that the single connection has read. */
+/** Returns the number of rows that the single connection has read in Holdfast's tables. */
 async function rowsRead(database: Database): Promise<number> {
   await database.query('select pg_stat_force_next_flush()')
   const { rows } = await database.query<{ n: number }>(
-    `select (seq_tup_read + idx_tup_fetch)::int as n from pg_stat_user_tables
-     where schemaname = 'hf' and relname = 'outbox'`,
+    `select sum(seq_tup_read + idx_tup_fetch)::int as n from pg_stat_user_tables where schemaname = 'hf'`,
   )
   return rows[0]?.n ?? 0
 }

@@ -1,12 +1,12 @@
 /**
- * Tests the queue-based broker on a manual clock. A faulty broker loses events with `ack:
- * 'broker'`, but not with end-to-end acknowledgment.
+ * Tests the queue-based broker on a manual clock. A faulty broker loses events, unless their edge
+ * bypasses it with `transport: 'http'`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   createQueuedBroker,
-  type Queues,
+  type PulledQueues,
   createRelay,
   listDeadLetters,
   skip,
@@ -14,7 +14,8 @@ import {
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Acknowledgement } from '../../../packages/holdfast/src/model/index.ts'
+import type { WireHandler } from '../../../packages/holdfast/src/base/world/index.ts'
+import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { pglite } from '../../support/databases.ts'
 import {
@@ -22,13 +23,14 @@ import {
   emitSteps,
   eventDatabase,
   eventSystem,
+  incomingRequest,
   manualWorld,
   type ManualWorld,
   createTestContext,
   type Step,
   until,
 } from '../../support/event-world.ts'
-import { EDGE, createMessage } from '../../support/broker-rig.ts'
+import { countPending, createMessage, EDGE, retryNow } from '../../support/broker-rig.ts'
 import { type MessageOutcome, MemoryBroker } from '../../support/memory-queues.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e']
@@ -48,49 +50,48 @@ interface Fixture {
  */
 async function withBroker(
   {
-    ack,
     outcomeOf,
     consume,
     aheadMs = 0,
-    isTrusted = true,
     redeliveries = 0,
-    combinesMessages = false,
-  }: {
-    readonly ack: Acknowledgement
+    ...subscription
+  }: SubscriptionOptions & {
     readonly outcomeOf?: (ordinal: number) => MessageOutcome
     readonly consume?: Consume
     /** How far the emitter's clock is ahead, in milliseconds. */
     readonly aheadMs?: number
-    /** False if the broker is known to lose acknowledged messages. */
-    readonly isTrusted?: boolean
     /** The number of earlier redeliveries to add to each message. */
     readonly redeliveries?: number
-    /** True if the broker can deliver several messages as one, as Kafka does. */
-    readonly combinesMessages?: boolean
   },
   work: (all: Fixture) => Promise<void>,
 ): Promise<void> {
   await using first = await pglite.fresh()
   await using second = await pglite.fresh()
   const [emitter, consumer] = [await eventDatabase(first), await eventDatabase(second)]
-  const world = manualWorld({ float: 0.5 })
+  const world: ManualWorld = manualWorld({
+    float: 0.5,
+    send: async (_, { body, headers }) => inboxes[1](incomingRequest(body ?? '', headers)),
+  })
   const broker = new MemoryBroker(world, outcomeOf)
-  const { system, orders, inventory } = eventSystem(consume, { ack })
+  const { system, orders, inventory } = eventSystem(consume, subscription)
   const { clock } = world
   const ahead = { ...world, clock: { ...clock, wallMs: () => clock.wallMs() + aheadMs } }
   const contexts = [
     createTestContext({ system, service: orders }, { world: ahead, database: emitter }),
     createTestContext({ system, service: inventory }, { world, database: consumer }),
   ] as const
+  const inboxes = [
+    createServiceServer(contexts[0]).handle,
+    createServiceServer(contexts[1]).handle,
+  ] as const
   const stops = await Promise.all(
-    contexts.map((serviceContext) => {
+    ([0, 1] as const).map((index) => {
       const queues = broker.queues()
-      const take: Queues['take'] = async (...all) => {
+      const take: PulledQueues['take'] = async (...all) => {
         const taken = await queues.take(...all)
-        const combined = combinesMessages ? { following: [] } : {}
-        return taken && { ...taken, ...combined, redeliveries: taken.redeliveries + redeliveries }
+        return taken && { ...taken, redeliveries: taken.redeliveries + redeliveries }
       }
-      return startService(serviceContext, { ...queues, take, isTrusted })
+      return startService(contexts[index], { ...queues, take }, inboxes[index])
     }),
   )
   try {
@@ -106,12 +107,12 @@ async function withBroker(
 
 async function startService(
   serviceContext: ServiceContext,
-  queues: Queues,
+  queues: PulledQueues,
+  inbox: WireHandler,
 ): Promise<() => Promise<void>> {
   const queuedBroker = createQueuedBroker(serviceContext, queues)
-  const inbox = createServiceServer(serviceContext)
   const relay = createRelay(serviceContext, queuedBroker)
-  await queuedBroker.receiver?.start(inbox.handle)
+  await queuedBroker.receiver?.start(inbox)
   relay.start()
   return async () => {
     await queuedBroker.receiver?.stop()
@@ -121,11 +122,6 @@ async function startService(
 
 async function readSeen(database: Database): Promise<Step[]> {
   return (await database.query<Step>('select key, n from seen order by place')).rows
-}
-
-async function countOutbox(database: Database): Promise<number> {
-  const text = 'select count(*)::int as n from hf.outbox where edge = $1'
-  return (await database.query<{ n: number }>(text, [EDGE])).rows[0]?.n ?? 0
 }
 
 const steps = KEYS.flatMap((key) => [1, 2, 3, 4].map((n) => ({ key, n })))
@@ -141,65 +137,29 @@ const assertInOrder = (seen: readonly Step[]): void => {
 const faulty = (ordinal: number): MessageOutcome =>
   ordinal <= 2 ? 'lost' : ordinal % 3 === 0 ? 'doubled' : 'kept'
 
-test('with broker acknowledgment, a broker that loses acknowledged messages loses events', async () => {
-  await withBroker({ ack: 'broker', outcomeOf: faulty }, async (all) => {
+test('a broker that loses acknowledged messages loses events', async () => {
+  await withBroker({ outcomeOf: faulty }, async (all) => {
     await all.emit(steps)
 
     await until(
       all.world,
-      async () => (await countOutbox(all.emitter)) === 0 && all.broker.storedCount === 0,
+      async () => (await countPending(all.emitter)) === 0 && all.broker.storedCount === 0,
     )
     assert.ok(all.broker.lost > 0)
     assert.ok((await readSeen(all.consumer)).length < steps.length)
   })
 })
 
-test('E1: with end-to-end acknowledgment, lost and duplicated broker messages do no harm', async () => {
-  await withBroker({ ack: 'end-to-end', outcomeOf: faulty }, async (all) => {
+test("`transport: 'http'` bypasses that broker, and loses nothing", async () => {
+  await withBroker({ transport: 'http', outcomeOf: faulty }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countOutbox(all.emitter)) === 0)
-    assert.ok(all.broker.lost > 0)
+    await until(all.world, async () => (await countPending(all.emitter)) === 0)
     assertInOrder(await readSeen(all.consumer))
   })
 })
 
-test('E4: an untrusted broker loses no events, even if the edge requests broker acknowledgment', async () => {
-  await withBroker({ ack: 'broker', outcomeOf: faulty, isTrusted: false }, async (all) => {
-    await all.emit(steps)
-
-    await until(all.world, async () => (await countOutbox(all.emitter)) === 0)
-    assert.ok(all.broker.lost > 0)
-    assertInOrder(await readSeen(all.consumer))
-  })
-})
-
-test('E1: with end-to-end acknowledgment, the outbox keeps an event until its consumer acknowledges it', async () => {
-  let isReady = false
-  const consume = (): void => {
-    if (!isReady) throw new Error('not ready')
-  }
-  await withBroker({ ack: 'end-to-end', consume }, async (all) => {
-    await all.emit([{ key: 'a', n: 1 }])
-
-    await until(all.world, async () => all.telemetry.some(({ type }) => type === 'error'))
-    assert.equal(await countOutbox(all.emitter), 1)
-    assert.equal(
-      await countOutbox(all.consumer),
-      0,
-      'a consumer that acknowledges end to end parks nothing',
-    )
-
-    isReady = true
-    await all.emitter.query(
-      'update hf.outbox set due_at = clock_timestamp() where last_error is not null',
-    )
-    await until(all.world, async () => (await countOutbox(all.emitter)) === 0)
-    assert.deepEqual(await readSeen(all.consumer), [{ key: 'a', n: 1 }])
-  })
-})
-
-test('E2: with broker acknowledgment, the broker deduplicates a message that is sent again', async () => {
+test('E1: the broker deduplicates a message that is sent again', async () => {
   const world = manualWorld()
   const { system, orders: service } = eventSystem()
   const broker = new MemoryBroker(world)
@@ -220,29 +180,30 @@ test('E2: with broker acknowledgment, the broker deduplicates a message that is 
   assert.equal(broker.deduplicated, 2)
 })
 
-test('I2: later events of a parked key are parked behind it, and other keys continue', async () => {
+test('later events of a failing key wait behind it, and other keys continue', async () => {
   let isPoison = true
   const consume = ({ key, n }: Step): void => {
     if (isPoison && key === 'b' && n === 2) throw new Error('poison')
   }
-  await withBroker({ ack: 'broker', consume }, async (all) => {
+  await withBroker({ consume }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 3)
-    assert.equal(await countOutbox(all.emitter), 0)
+    await until(
+      all.world,
+      async () => all.broker.storedCount === 0 && (await countPending(all.consumer)) === 3,
+    )
+    assert.equal(await countPending(all.emitter), 0)
     assert.equal((await readSeen(all.consumer)).length, steps.length - 3)
 
     isPoison = false
-    await all.consumer.query(
-      'update hf.outbox set due_at = clock_timestamp() where last_error is not null',
-    )
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 0)
+    await retryNow(all.consumer)
+    await until(all.world, async () => (await countPending(all.consumer)) === 0)
     assertInOrder(await readSeen(all.consumer))
   })
 })
 
-test('I3: while the consumer cannot write, its queue waits and nothing is parked', async () => {
-  await withBroker({ ack: 'broker' }, async (all) => {
+test('I1: while the consumer cannot write, the broker keeps the message and no attempt is counted', async () => {
+  await withBroker({}, async (all) => {
     await all.consumer.query('set default_transaction_read_only = on')
     await all.emit([{ key: 'a', n: 1 }])
     await until(all.world, () =>
@@ -254,8 +215,7 @@ test('I3: while the consumer cannot write, its queue waits and nothing is parked
 
     await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
     assert.ok(
-      !all.telemetry.some(({ type }) => type === 'event.delivery_failed'),
-      'nothing was parked',
+      !all.telemetry.some((each) => each.type === 'event.delivery_failed' && each.attempts > 0),
     )
   })
 })
@@ -264,58 +224,38 @@ const failForKeyB = ({ key }: Step): void => {
   if (key === 'b') throw new HoldfastError('HF_DEPENDENCY_UNAVAILABLE', { detail: 'silent' })
 }
 
-test('I3: if a dependency fails for only one event, the rest of its queue does not wait forever', async () => {
-  await withBroker({ ack: 'broker', consume: failForKeyB }, async (all) => {
+test('if a dependency fails for one key, the rest of its queue continues', async () => {
+  await withBroker({ consume: failForKeyB }, async (all) => {
     await all.emit(steps)
 
     await until(all.world, async () => (await readSeen(all.consumer)).length === steps.length - 4)
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 4)
+    await until(all.world, async () => (await countPending(all.consumer)) === 4)
   })
 })
 
-test('I4: a message that repeatedly crashed its consumer is parked immediately and retried from the outbox', async () => {
-  await withBroker({ ack: 'broker', redeliveries: 9 }, async (all) => {
+test('I2: a redelivered message goes to the work queue before its handler starts', async () => {
+  const storedCounts: number[] = []
+  let broker: MemoryBroker | undefined
+  const consume = (): void => void storedCounts.push(broker?.storedCount ?? -1)
+  await withBroker({ consume, redeliveries: 1 }, async (all) => {
+    broker = all.broker
     await all.emit([{ key: 'a', n: 1 }])
-
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 1)
-    const parked = all.telemetry.find((each) => each.type === 'event.delivery_failed')
-    assert.match(
-      String(parked?.error),
-      /HF_CONNECTION_LOST: the consumer stopped responding 9 times/,
-    )
 
     await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
+    assert.deepEqual(storedCounts, [0], 'the broker was acknowledged first')
   })
 })
 
-test('I4: with end-to-end acknowledgment, the emitter learns that a message repeatedly crashed its consumer', async () => {
-  await withBroker({ ack: 'end-to-end', redeliveries: 3 }, async (all) => {
-    await all.emit([{ key: 'a', n: 1 }])
-
-    const text = `select last_error as error from hf.outbox where last_error is not null`
-    await until(all.world, async () => (await all.emitter.query(text)).rowCount === 1)
-
-    const { rows } = await all.emitter.query<{ error: string }>(text)
-    assert.match(
-      rows[0]?.error ?? '',
-      /HF_CONNECTION_LOST: the consumer stopped responding 3 times/,
-    )
-    assert.deepEqual(await readSeen(all.consumer), [])
-  })
-})
-
-test('an event from a clock that is far ahead is parked, and its queue continues', async () => {
-  await withBroker({ ack: 'broker', aheadMs: 600_000 }, async (all) => {
+test('an event from a clock that is far ahead waits, and its queue continues', async () => {
+  await withBroker({ aheadMs: 600_000 }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countOutbox(all.consumer)) === steps.length)
+    await until(all.world, async () => (await countPending(all.consumer)) === steps.length)
     assert.equal(all.broker.storedCount, 0)
 
     all.world.advance(600_000)
-    await all.consumer.query(
-      'update hf.outbox set due_at = clock_timestamp() where last_error is not null',
-    )
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 0)
+    await retryNow(all.consumer)
+    await until(all.world, async () => (await countPending(all.consumer)) === 0)
     assertInOrder(await readSeen(all.consumer))
   })
 })
@@ -324,93 +264,29 @@ const failBadKeys = ({ key }: Step): void => {
   if (key.startsWith('bad')) throw new Error('poison')
 }
 
-/** Makes the next failure of each parked event its last, if that failure counts. */
-async function countDeadLetters(consumer: Database): Promise<number> {
-  await consumer.query(
-    `update hf.outbox set due_at = clock_timestamp(), attempts = 11 where due_at < 'infinity'`,
-  )
-  return (await listDeadLetters(consumer, { edge: EDGE })).length
-}
+test('a skipped dead letter has no effect when its message is delivered again', async () => {
+  let isFixed = false
+  const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
+  await withBroker({ consume, retry: [] }, async (all) => {
+    const { system, orders: service } = eventSystem()
+    const context = createTestContext(
+      { system, service },
+      { world: all.world, database: all.emitter },
+    )
+    const sender = createQueuedBroker(context, all.broker.queues())
+    const time = new Date(all.world.clock.wallMs()).toISOString()
+    const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
+    await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
+    await until(all.world, async () => (await listDeadLetters(all.consumer)).length === 1)
+    await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
+    isFixed = true
 
-test('many parked events become dead letters once another event has succeeded', async () => {
-  await withBroker({ ack: 'broker', consume: failBadKeys }, async (all) => {
-    await all.emit(Array.from({ length: 8 }, (_, n) => ({ key: `bad${n}`, n })))
+    await sender.deliverAll?.('inventory', messages, 1_000)
+
     await until(
       all.world,
-      async () =>
-        (await all.consumer.query('select from hf.outbox where attempts > 1')).rowCount === 8,
+      async () => all.broker.storedCount === 0 && (await countPending(all.consumer)) === 0,
     )
-
-    await all.emit([{ key: 'a', n: 1 }])
-
-    await until(all.world, async () => (await countDeadLetters(all.consumer)) === 8)
+    assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
   })
 })
-
-test('I3: an event whose dependency is down is parked sooner while others succeed', async () => {
-  await withBroker({ ack: 'broker', consume: failForKeyB }, async (all) => {
-    await all.emit([{ key: 'a', n: 1 }])
-    await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
-
-    await all.emit([{ key: 'b', n: 1 }])
-
-    await until(all.world, async () => (await countOutbox(all.consumer)) === 1)
-    assert.ok(countRequeues(all) <= 3)
-  })
-})
-
-function countRequeues({ telemetry }: Fixture): number {
-  return telemetry.filter((each) => each.type === 'error' && each.operation === 'broker consumer')
-    .length
-}
-
-test('I7: a message that has held its queue for long is parked instead of requeued', async () => {
-  let world: ManualWorld | undefined
-  const consume = (step: Step): void => {
-    if (world === undefined) return
-    world.advance(9_000)
-    world = undefined
-    failForKeyB(step)
-  }
-  await withBroker({ ack: 'broker', consume }, async (all) => {
-    world = all.world
-
-    await all.emit([1, 2, 3].map((n) => ({ key: 'b', n })))
-
-    await until(all.world, async () => (await readSeen(all.consumer)).length === 3)
-    assert.deepEqual(
-      (await readSeen(all.consumer)).map(({ n }) => n),
-      [1, 2, 3],
-    )
-    assert.equal(countRequeues(all), 0)
-  })
-})
-
-for (const [how, options] of [
-  ['again', { redeliveries: 1 }],
-  ['in another group', { combinesMessages: true }],
-] as const) {
-  test(`I8: a skipped dead letter has no effect when its message is delivered ${how}`, async () => {
-    let isFixed = false
-    const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
-    await withBroker({ ack: 'broker', consume, ...options }, async (all) => {
-      const { system, orders: service } = eventSystem()
-      const context = createTestContext(
-        { system, service },
-        { world: all.world, database: all.emitter },
-      )
-      const sender = createQueuedBroker(context, all.broker.queues())
-      const time = new Date(all.world.clock.wallMs()).toISOString()
-      const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
-      await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
-      await until(all.world, async () => (await countDeadLetters(all.consumer)) === 1)
-      await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
-      isFixed = true
-
-      await sender.deliverAll?.('inventory', messages, 1_000)
-
-      await until(all.world, () => all.broker.storedCount === 0)
-      assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
-    })
-  })
-}

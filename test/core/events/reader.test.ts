@@ -5,18 +5,16 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import type { Broker } from '../../../packages/holdfast/src/events/broker/broker.ts'
 import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
 import {
   deleteAndFetch,
-  recordFailures,
   type OutboxRow,
 } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
-import { fetchRetries, flowOf } from '../../../packages/holdfast/src/execution/outbox/retries.ts'
+import { moveToQueue } from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
 import { engines } from '../../support/databases.ts'
-import { EDGE, recordingBroker, Relays } from '../../support/event-relays.ts'
+import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../support/event-relays.ts'
 import {
   clear,
   emitSteps,
@@ -39,14 +37,14 @@ const keys = [0, 1, 2, 3].map((index) => {
 const idsOf = (messages: readonly OutboxRow[]): string[] => messages.map(({ id }) => id)
 
 /**
- * Creates a broker that supports batches and records each request. `fails` selects the requests
- * that fail.
+ * Creates a broker that records each request. `fails` selects the requests that fail, without an answer
+ * for each event.
  */
 const createBatchBroker = (fails: (ids: readonly string[]) => boolean = () => false) => {
   const requests: string[][] = []
   const send = async (ids: string[]): Promise<void> => {
     requests.push(ids)
-    if (fails(ids)) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'no' })
+    if (fails(ids)) throw new Error('no')
   }
   const broker: Broker = {
     ...recordingBroker(),
@@ -76,10 +74,10 @@ for (const engine of engines) {
     delivered: readonly OutboxRow[],
     limit = 100,
   ): Promise<readonly OutboxRow[]> =>
-    (await deleteAndFetch(database, ALL, { limit, skips: [], delivered })).messages
+    (await deleteAndFetch(database, ALL, { limit, delivered })).messages
 
-  const readRetries = (): Promise<readonly OutboxRow[]> =>
-    fetchRetries(database, ALL, flowOf({ event: 'orders.placed' }), 1)
+  const isCompleteWith = async (limit: number): Promise<boolean> =>
+    (await deleteAndFetch(database, ALL, { limit, delivered: [] })).isComplete
 
   describe(`delete and fetch on ${engine.name}`, () => {
     beforeEach(() => clear(database))
@@ -112,50 +110,28 @@ for (const engine of engines) {
       // The standby had received neither these rows nor the sequence's latest value.
       await database.query("update hf.outbox set id = 'new ' || id")
 
-      await recordFailures(database, EDGE, [
-        { ...first, error: 'no', attempts: 1, delayMs: undefined },
-      ])
+      await moveToQueue(database, EDGE, [first], [{ event: first, release: DEAD }])
       const left = await read(lost)
 
       assert.deepEqual(idsOf(left), ['new m0', 'new m1'])
-      assert.deepEqual(
-        left.map(({ hasFailed }) => hasFailed),
-        [false, false],
+      assert.equal(await outboxSize(database), 2)
+    })
+
+    test('Q2: a row is blocked, even if it was delayed, while an event holds its key', async () => {
+      await write(['held', 'skipped'])
+      await queueOutbox(database, DEAD)
+      await database.query(
+        `update hf.waiting_event set status = 'failed' where ordering_key = 'skipped'`,
       )
-    })
+      await write(['held', 'held', 'skipped', 'free'])
+      await database.query(
+        `update hf.outbox set due_at = now() - interval '1 hour' where id = 'm0'`,
+      )
 
-    test('deleting a failed message after its delivery unblocks its key in the same statement', async () => {
-      await write(['a', 'a'])
-      const [failed] = await read([])
-      assert.ok(failed)
-      await recordFailures(database, EDGE, [{ ...failed, error: 'no', attempts: 1, delayMs: 0 }])
-      const again = await readRetries()
-      assert.deepEqual([idsOf(again), idsOf(await read([]))], [['m0'], []])
-
-      const next = await read(again)
-
-      assert.deepEqual(idsOf(next), ['m1'])
-    })
-
-    test('Q2: a delayed event does not overtake a failed or redriven event of its key, even with a limit of one', async () => {
-      for (const [dueAt, error] of [
-        ["clock_timestamp() - interval '1 minute'", "'no'"],
-        ["'-infinity'", 'null'],
-      ]) {
-        await clear(database)
-        await write(['a', 'a'])
-        await database.query(
-          `update hf.outbox set due_at = clock_timestamp() - interval '1 hour' where id = 'm0'`,
-        )
-        await database.query(
-          `update hf.outbox set due_at = ${dueAt}, last_error = ${error} where id = 'm1'`,
-        )
-
-        const first = [...(await read([], 1)), ...(await readRetries())]
-        const next = await read(first, 1)
-
-        assert.deepEqual([idsOf(first), idsOf(next)], [['m1'], ['m0']])
-      }
+      assert.deepEqual(
+        (await read([])).map(({ isBlocked }) => isBlocked),
+        [true, true, false, false],
+      )
     })
 
     test('a fetch returns up to 2 MB per partition, plus the message that crosses the limit', async () => {
@@ -165,19 +141,11 @@ for (const engine of engines) {
     })
 
     test('a fetch reports isComplete only when it is certain that no rows remain', async () => {
-      const isCompleteWith = async (limit: number): Promise<boolean> =>
-        (await deleteAndFetch(database, ALL, { limit, skips: [], delivered: [] })).isComplete
       await write(['a', 'a'])
 
       assert.deepEqual([await isCompleteWith(2), await isCompleteWith(3)], [false, true])
       await write(['a', 'a', 'a'], JSON.stringify('x'.repeat(900_000)))
       assert.equal(await isCompleteWith(100), false, 'there may be more than two megabytes')
-      await clear(database)
-      await write(['a', 'a'])
-      await database.query(
-        "update hf.outbox set due_at = 'infinity', last_error = 'no' where id = 'm0'",
-      )
-      assert.equal(await isCompleteWith(100), false, 'the second waits for the first')
     })
 
     test('without failures, all partitions of an edge are sent in one request', async () => {
@@ -190,24 +158,32 @@ for (const engine of engines) {
       assert.deepEqual(requests, [['m0', 'm1', 'm2', 'm3']])
     })
 
-    test('V2: after a failure, partitions are sent separately and the failing one blocks no other', async () => {
+    test('V2: after a request fails as a whole, only the event that also fails alone is charged', async () => {
       const { broker, requests } = createBatchBroker((ids) => ids.includes('m2'))
       await write([...keys, ...keys])
       const world = manualWorld()
 
-      relays.start(broker, world)
+      const { serviceContext } = relays.start(broker, world)
       await until(world, async () => (await outboxSize(database)) === 2)
+      await relays.stop()
+      const { rows } = await database.query(
+        'select event_id, failures > 0 as charged from hf.waiting_event order by seq',
+      )
 
       assert.deepEqual(requests[0], ['m0', 'm1', 'm2', 'm3', 'm4', 'm5', 'm6', 'm7'])
-      const separateRequests = new Set(requests.slice(1).map(String))
-      assert.deepEqual(
-        ['m0,m4', 'm1,m5', 'm2,m6', 'm3,m7'].filter((pair) => !separateRequests.has(pair)),
-        [],
+      assert.deepEqual(rows, [
+        { event_id: 'm2', charged: true },
+        { event_id: 'm6', charged: false },
+      ])
+      assert.ok(
+        serviceContext.telemetry.every(
+          (each) => each.type !== 'event.delivered' || each.attempts === 1,
+        ),
       )
     })
 
     for (const [name, sqlFragment] of [
-      ['a wakeup during a fetch does not wait for the next poll', 'needsFullQuery'],
+      ['a wakeup during a fetch does not wait for the next poll', 'isBlocked'],
       ['a wakeup during the final delete does not wait for the next poll', 'delete from hf.outbox'],
     ] as const) {
       test(name, async () => {

@@ -2,7 +2,7 @@
  * Tests what follows a failed delivery: retries, duplicates, dead letters and redrives.
  *
  * The databases are real. The consumer is a stub, or the real `receive` behind a fake network. The
- * tests skip delays by updating `due_at` and the leases instead of sleeping.
+ * tests skip delays by making events due and expiring leases instead of sleeping.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -14,11 +14,16 @@ import {
 } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+import {
+  CRASHES_PARKED,
+  PARKED_BY_CRASHES,
+} from '../../../packages/holdfast/src/execution/work/index.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,
   Relays,
   numberedSteps,
+  queueOutbox,
   recordingBroker,
   sentSteps,
 } from '../../support/event-relays.ts'
@@ -50,12 +55,14 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('a poison message blocks only its key, and is dead-lettered after twelve attempts', async () => {
+    test('a poison message blocks only its key, and is dead-lettered after its attempts', async () => {
       const world = manualWorld({ float: 0.002 })
       const broker = recordingBroker(({ payload }) => {
         if (isPoison(payload)) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'poison' })
       })
-      const { serviceContext } = relays.start(broker, world)
+      const { serviceContext } = relays.start(broker, world, database, {
+        retry: { maxAttempts: 3 },
+      })
 
       await emitSteps(serviceContext, 'placed', [
         { key: 'bad', n: -1 },
@@ -76,15 +83,15 @@ for (const engine of engines) {
         sent.filter(({ key }) => key === 'good'),
         numberedSteps('good', 3),
       )
-      assert.equal(sent.filter(({ key }) => key === 'bad').length, 12)
+      assert.equal(sent.filter(({ key }) => key === 'bad').length, 3)
       const [dead] = await listDeadLetters(database, { edge: EDGE })
       assert.deepEqual(
         [dead?.event, dead?.key, dead?.attempts, dead?.lastError],
-        ['orders.placed', 'bad', 12, 'HF_HANDLER_FAILED: poison'],
+        ['orders.placed', 'bad', 3, 'HF_HANDLER_FAILED: poison'],
       )
     })
 
-    test('V5: a message that crashes the relay is dead-lettered after twelve crashes', async () => {
+    test('a message that keeps crashing the relay is dead-lettered, and the others are delivered', async () => {
       const { system, orders: service } = eventSystem()
       const serviceContext = createTestContext(
         { system, service },
@@ -95,67 +102,83 @@ for (const engine of engines) {
         ...numberedSteps('good', 3),
       ])
 
-      // The first crash is not counted, because the relay records attempts in advance only after a
-      // crash.
-      for (let crashes = 0; crashes < 13; crashes += 1) {
+      // The first crash is not counted, because only the work queue counts them.
+      for (let crashes = 0; crashes <= CRASHES_PARKED; crashes += 1) {
         assert.deepEqual(await listDeadLetters(database, { edge: EDGE }), [])
         await relays.runUntilCrash(({ edge, payload }) => edge === EDGE && isPoison(payload))
       }
 
+      const [world, broker] = [manualWorld(), recordingBroker()]
+      await relays.expireLeases()
+      relays.start(broker, world)
+      await until(world, async () => (await listDeadLetters(database)).length > 0)
+
       const [dead] = await listDeadLetters(database, { edge: EDGE })
-      assert.deepEqual([dead?.key, dead?.attempts], ['bad', 12])
+      assert.deepEqual([dead?.key, dead?.lastError, broker.sent], ['bad', PARKED_BY_CRASHES, []])
       assert.equal(await outboxSize(database), 1, 'all others were delivered')
     })
 
-    test('a consumer that fails every event creates no dead letters', async () => {
-      const world = manualWorld({ float: 0.002 })
+    test('an event type that the consumer cannot handle yet uses no attempts, and delays only its own keys', async () => {
+      const world = manualWorld()
       let isFixed = false
-      const broker = recordingBroker(() => {
-        if (!isFixed) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
+      const broker = recordingBroker(({ event }) => {
+        if (event === 'orders.placed' && !isFixed)
+          throw new HoldfastError('HF_EVENT_VERSION_UNSUPPORTED', { detail: 'version 2' })
       })
-      const { serviceContext } = relays.start(broker, world)
-      await emitSteps(serviceContext, 'noted', numberedSteps('', 6))
-      await until(world, async () => {
-        await relays.makeDue()
-        return broker.sent.length >= 6 * 13
-      })
-      const dead = await listDeadLetters(database)
+      const notedKeys = (): string[] =>
+        broker.sent.filter(({ event }) => event === 'orders.noted').map(({ key }) => key)
+      // There are more failing events than one fetch returns.
+      await database.query(
+        `insert into hf.outbox (edge, partition, id, key, payload, headers)
+         select $1, 0, event || n, n::text, '{}', jsonb_build_object('event', event)
+         from (values ('orders.placed', 1, 510), ('orders.noted', 509, 512)) as types(event, low, high), generate_series(low, high) as n`,
+        [EDGE],
+      )
 
+      relays.start(broker, world, database, { retry: [] })
+      await until(world, async () => (await outboxSize(database)) === 512)
+      const early = notedKeys()
       isFixed = true
-      await until(world, async () => {
-        await relays.makeDue()
-        return (await outboxSize(database)) === 0
-      })
+      await relays.makeDue()
+      await until(world, () => notedKeys().length === 4)
 
-      assert.deepEqual(dead, [])
+      assert.deepEqual(early.toSorted(), ['511', '512'])
+      assert.deepEqual(await listDeadLetters(database), [])
     })
 
-    test('the relay backs off from a consumer that fails every event', async () => {
-      const world = manualWorld({ float: 1 })
-      const broker = recordingBroker(() => {
-        throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
+    test('E3: the retries of a consumer that fails every event are bounded by the slots of the edge', async () => {
+      const world = manualWorld()
+      const broker = recordingBroker(({ edge }) => {
+        if (edge === EDGE) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
       })
-      const { serviceContext } = relays.start(broker, world)
-      await emitSteps(serviceContext, 'noted', numberedSteps('', 200))
+      const { system, orders: service } = eventSystem()
+      await emitSteps(
+        createTestContext({ system, service }, { world, database }),
+        'noted',
+        numberedSteps('', 300),
+      )
+      await queueOutbox(database, { status: 'ready', error: 'no' })
+
+      relays.start(broker, world)
       await until(world, () => broker.sent.length > 0)
+      const endMs = world.clock.monotonicMs() + 450
+      await until(world, () => world.clock.monotonicMs() >= endMs)
+      const { length } = broker.sent
 
-      const until2s = world.clock.monotonicMs() + 2_000
-      await until(world, () => world.clock.monotonicMs() >= until2s)
-
-      assert.ok(broker.sent.length < 100, `${broker.sent.length} of 200 were tried`)
+      assert.ok(length > 16 && length <= 5 * 16, `16 slots made ${length} requests in 450 ms`)
     })
 
     test('K1: a redriven event is delivered before later events of its key', async () => {
       const world = manualWorld({ float: 0.002 })
       let isFixed = false
-      const broker = recordingBroker(({ payload }) => {
-        if (isPoison(payload) && !isFixed) throw new Error('still broken')
+      const broker = recordingBroker(({ edge, payload }) => {
+        if (edge === EDGE && isPoison(payload) && !isFixed) throw new Error('still broken')
       })
-      const { serviceContext } = relays.start(broker, world)
+      const { serviceContext } = relays.start(broker, world, database, { retry: [] })
       await emitSteps(serviceContext, 'placed', [{ key: 'k', n: -1 }, ...numberedSteps('k', 3)])
       await until(world, async () => {
         await relays.makeDue()
-        return (await listDeadLetters(database)).length === 2
+        return (await listDeadLetters(database)).length === 1
       })
       await emitSteps(serviceContext, 'placed', [{ key: 'k', n: 4 }])
 
@@ -172,7 +195,7 @@ for (const engine of engines) {
           .map(({ n }) => n),
         [-1, 1, 2, 3, 4],
       )
-      assert.equal((await listDeadLetters(database)).length, 1)
+      assert.deepEqual(await listDeadLetters(database), [])
     })
 
     test('a crash between delivery and deletion causes a duplicate, which the inbox discards', async () => {
@@ -211,13 +234,11 @@ for (const engine of engines) {
       await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }])
       await until(world, () => attempts >= 20)
 
-      const { rows } = await database.query(
-        'select attempts, last_error as error, due_at from hf.outbox',
-      )
+      const { rows } = await database.query('select due_at from hf.outbox')
       isUnreachable = false
       await until(world, async () => (await outboxSize(database)) === 0)
 
-      assert.deepEqual(rows, [{ attempts: 0, error: null, due_at: null }])
+      assert.deepEqual(rows, [{ due_at: null }], 'the event has not left the outbox')
     })
 
     test('U3: a process that cannot reach a consumer hands the edge over to one that can', async () => {

@@ -9,6 +9,7 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
+import { BATCH_SIZE_MAX } from '../../../packages/holdfast/src/model/index.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,
@@ -27,6 +28,9 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+
+/** The events of one key, of which the last needs a second request. */
+const TWO_BATCHES = numberedSteps('k', BATCH_SIZE_MAX + 1)
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
@@ -211,7 +215,7 @@ for (const engine of engines) {
       const release = Promise.withResolvers<void>()
       const first = recordingBroker(() => release.promise)
       const { serviceContext, relay: stopping } = relays.start(first, world)
-      await emitSteps(serviceContext, 'placed', numberedSteps('k', 2))
+      await emitSteps(serviceContext, 'placed', TWO_BATCHES)
       await until(world, () => sentSteps(first, EDGE).length === 1 && first.sent.length === 2)
 
       const stopped = stopping.stop()
@@ -227,10 +231,10 @@ for (const engine of engines) {
 
       assert.equal(remaining, 2)
       assert.deepEqual(held, [])
-      assert.deepEqual(sentSteps(second, EDGE), [{ key: 'k', n: 2 }])
+      assert.deepEqual(sentSteps(second, EDGE), TWO_BATCHES.slice(-1))
     })
 
-    test('U2: a relay that loses and regains a partition discards its old batch', async () => {
+    test('U2: a relay that loses and regains a partition discards its old fetch', async () => {
       const world = manualWorld()
       const release = Promise.withResolvers<void>()
       const broker = recordingBroker(() => release.promise)
@@ -239,7 +243,7 @@ for (const engine of engines) {
         serviceContext.telemetry.filter(
           (each) => each.type === 'lease' && each.change === 'acquired',
         ).length
-      await emitSteps(serviceContext, 'placed', numberedSteps('k', 5))
+      await emitSteps(serviceContext, 'placed', TWO_BATCHES)
       await until(world, () => broker.sent.length === 2)
       const before = acquired()
 
@@ -251,23 +255,23 @@ for (const engine of engines) {
       release.resolve()
       await until(world, async () => (await outboxSize(database)) === 0)
 
-      assert.deepEqual(sentSteps(broker, EDGE), numberedSteps('k', 1))
+      assert.deepEqual(sentSteps(broker, EDGE), TWO_BATCHES.slice(0, -1))
     })
 
-    test('Y3: a relay whose lease expired during a pause does not send the rest of its batch', async () => {
+    test('Y3: a relay whose lease expired during a pause does not send the rest of its fetch', async () => {
       const world = manualWorld()
       const pause = Promise.withResolvers<void>()
       const slow = recordingBroker(() => pause.promise)
       const { serviceContext } = relays.start(slow, world)
-      await emitSteps(serviceContext, 'placed', numberedSteps('k', 5))
-      await until(world, () => sentSteps(slow, EDGE).length === 1)
+      await emitSteps(serviceContext, 'placed', TWO_BATCHES)
+      await until(world, () => slow.sent.length === 2)
 
       await database.query(`update hf.lease set holder = 'another', token = token + 1`)
       world.advance(60_000)
       pause.resolve()
-      await until(world, async () => (await outboxSize(database)) === 8)
+      await until(world, async () => (await outboxSize(database)) === 2)
 
-      assert.deepEqual(sentSteps(slow, EDGE), numberedSteps('k', 1))
+      assert.deepEqual(sentSteps(slow, EDGE), TWO_BATCHES.slice(0, -1))
     })
   })
 }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError, isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { z } from 'zod'
 import {
   command,
@@ -28,7 +28,6 @@ import {
 } from '../../../packages/holdfast/src/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
-import { decideRetry } from '../../../packages/holdfast/src/events/relay/retry-policy.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -256,14 +255,6 @@ for (const engine of engines) {
     })
   })
 }
-
-test('J1: an event that its consumer reports as expired is dead-lettered immediately', () => {
-  const random = { float: () => 0, bytes: () => new Uint8Array() }
-
-  const decision = decideRetry(new HoldfastError('HF_EVENT_EXPIRED', { detail: 'old' }), 0, random)
-
-  assert.equal(decision.kind, 'dead')
-})
 
 const declare = (version: number, upcast: Upcasters) =>
   event({ payload: voidSchema, version, upcast })

@@ -129,9 +129,10 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters, stuck sagas and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
+test('dead letters, stuck events and sagas, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
+  const lag = select('outboxLag', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const stuck = select('sagas', { ...labels, saga: 'review', state: 'stuck' })
   const age = select('queueAge', { ...labels, job: 'index' })
   const parked = select('jobs', { ...labels, job: 'index', state: 'parked' })
@@ -143,6 +144,7 @@ test('dead letters, stuck sagas and waiting, stuck or parked jobs open a ticket,
     },
     { series: onInstance(parked, instance), values: '0 0 1x12 0x5' },
     { series: onInstance(dead, instance), values: '0 0 2x12 0x5' },
+    { series: onInstance(lag, instance), values: '0 0 601x12 599x5' },
     { series: onInstance(stuck, instance), values: '0 0 1x12 0x5' },
   ])
   const expected = {
@@ -150,6 +152,7 @@ test('dead letters, stuck sagas and waiting, stuck or parked jobs open a ticket,
     '2m': ['HoldfastDeadLetters'],
     '12m': [
       'HoldfastDeadLetters',
+      'HoldfastEventsStuck',
       'HoldfastJobsParked',
       'HoldfastJobsStuck',
       'HoldfastJobsWaiting',

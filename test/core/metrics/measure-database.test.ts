@@ -24,13 +24,28 @@ const SLOW = { timeoutMs: 120_000 }
 async function insertEvents(
   database: Database,
   count: number,
-  { age = '0 s', due = 'null', error = 'null', edge = 'notes>archive' } = {},
+  { age = '0 s', due = 'null', edge = 'notes>archive' } = {},
 ): Promise<void> {
   await database.query(
-    `insert into hf.outbox (edge, partition, id, payload, headers, created_at, due_at, last_error)
-     select $1, 0, n, '{}', '{"event":"notes.saved"}', now() - interval '${age}', ${due}::timestamptz, ${error}
+    `insert into hf.outbox (edge, partition, id, payload, headers, created_at, due_at)
+     select $1, 0, n, '{}', '{"event":"notes.saved"}', now() - interval '${age}', ${due}::timestamptz
      from generate_series(1, ${count}) as n`,
     [edge],
+    SLOW,
+  )
+}
+
+async function insertWaiting(
+  database: Database,
+  count: number,
+  status: string,
+  age: string,
+): Promise<void> {
+  await database.query(
+    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, wake_at, enqueued_at)
+     select 'notes>archive', '', gen_random_uuid(), n, '', '{}', '{"event":"notes.saved"}', $1, now(), now() - interval '${age}'
+     from generate_series(1, ${count}) as n`,
+    [status],
     SLOW,
   )
 }
@@ -58,8 +73,9 @@ for (const engine of engines) {
     await insertEvents(database, 2, { age: '1 h' })
     await insertEvents(database, 4, { age: '9 h', due: `(now() + interval '1 h')` })
     await insertEvents(database, 8, { age: '9 h', due: `(now() - interval '2 h')` })
-    await insertEvents(database, 16, { age: '1 h', due: `(now() + interval '1 h')`, error: `'x'` })
-    await insertEvents(database, 32, { age: '9 h', due: `'infinity'`, error: `'x'` })
+    for (const status of ['ready', 'scheduled', 'running', 'blocked'])
+      await insertWaiting(database, 4, status, '1 h')
+    for (const status of ['parked', 'failed']) await insertWaiting(database, 16, status, '9 h')
     await insertEvents(database, 64, { edge: 'notes>undeclared' })
     await insertSagas(database, 1, 'running', { is_ready: true, wake_at: 'now()' })
     await insertSagas(database, 2, 'running', { wake_at: 'now()' })

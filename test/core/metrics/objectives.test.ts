@@ -48,18 +48,12 @@ test('an objective must name an operation and have valid numbers', () => {
   assert.throws(() => backWith({ latency: '300ms' }), /must look like/)
 })
 
-test("a lag objective requires that events stay in the producer's outbox", () => {
-  const subscription = subscribe(back.changed, () => {}, { objectives: lag })
+test('a lag objective requires a producer that is not external', () => {
   const consumer = service(front, tables('front'), {
     handlers: { get: () => ({}) },
     subscriptions: [subscribe(back.changed, () => {}, { objectives: lag })],
   })
 
-  assert.equal(subscription.ack, 'end-to-end')
-  assert.throws(
-    () => subscribe(back.changed, () => {}, { objectives: lag, ack: 'broker' }),
-    /broker/,
-  )
   assert.throws(() => system('s', { services: [consumer], external: [external(back)] }), /external/)
 })
 

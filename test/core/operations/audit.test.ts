@@ -7,6 +7,7 @@ import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
 import { registerOperations } from '../../../packages/holdfast/src/host/admin/index.ts'
 import { eventually } from '../../chaos/console-process.ts'
 import { isFull } from '../../support/level.ts'
+import { PARK_OUTBOX_SQL } from '../../support/park-outbox.ts'
 import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
 import { startOffice, TOKENS } from './rig.ts'
 
@@ -63,7 +64,7 @@ test('the registry', async (t) => {
     const token = TOKENS.HOLDFAST_ADMIN_READ_TOKEN
     for (const name of CHANGING) assert.equal((await office.send(name, {}, token)).status, 403)
     await office.open('secret', 'secret')
-    await databases.onEachShard(`update hf.outbox set due_at = 'infinity', last_error = 'x'`)
+    await databases.onEachShard(PARK_OUTBOX_SQL)
     const { id } = (await office.admin('deadLetters.list')).dead[0] ?? assert.fail()
     const [scan] = await office.admin('jobs.list')
     for (const [name, parameters] of [

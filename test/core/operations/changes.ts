@@ -174,7 +174,7 @@ export const CHANGES: readonly Change[] = [
     operation: 'deadLetters.purge',
     entry: { kind: 'dead-letter', subject: 'desk>gone', action: 'purge', count: 1 },
     async arrange(databases) {
-      await databases.onEachShard(`update hf.outbox set edge = 'desk>gone'`)
+      await databases.onEachShard(`update hf.waiting_event set name = 'desk>gone'`)
       await databases.onEachShard(
         `insert into hf.subscription (edge, event, declared_at) values ('desk>gone', 'desk.opened', now() - interval '1 hour')`,
       )

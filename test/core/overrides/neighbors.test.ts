@@ -34,7 +34,7 @@ const SUBSCRIPTION = 'agent<desk.announced'
 const seen = { running: 0, peak: 0, finished: [] as number[] }
 
 async function run(
-  ack: 'broker' | 'end-to-end',
+  transport: 'broker' | 'http',
   workload: (w: WorkloadContext) => Promise<void>,
 ): Promise<void> {
   const subscription = subscribe(
@@ -49,7 +49,7 @@ async function run(
       },
       run: ({ event: { ms } }) => void seen.finished.push(ms),
     },
-    { ack, concurrency: 64 },
+    { transport, concurrency: 64 },
   )
   const agent = service(contract('agent', {}, { principal }), database, {
     uses: [toDesk],
@@ -74,12 +74,12 @@ async function run(
 const announce = (w: WorkloadContext, id: string, count: number, ms: number) =>
   w.client(desk, { principal: { id } }).announce({ count, ms })
 
-for (const [ack, target, limit] of [
+for (const [transport, target, limit] of [
   ['broker', 'agent>desk', { pause: true }],
-  ['end-to-end', SUBSCRIPTION, { concurrency: 1 }],
+  ['http', SUBSCRIPTION, { concurrency: 1 }],
 ] as const) {
-  test(`another user's events pass those that an override of ${target} holds (ack: ${ack})`, async () => {
-    await run(ack, async (w) => {
+  test(`another user's events pass those that an override of ${target} holds (${transport})`, async () => {
+    await run(transport, async (w) => {
       const expiry = w.override(target, { ...limit, tenant: 'ann', for: '15s' })
       await w.sleep('5s')
       await announce(w, 'ann', 100, 500)

@@ -85,8 +85,8 @@ async function runPaused(agentService: Service, options: Pick<Scenario, 'broker'
   return finished
 }
 
-for (const ack of ['broker', 'end-to-end'] as const) {
-  test(`the events of a rejected batch finish once, in order (ack: ${ack})`, async () => {
+for (const transport of ['broker', 'http'] as const) {
+  test(`the events of a rejected batch finish once, in order (${transport})`, async () => {
     // Each key has three events. The first passes, the second is rejected, and the third waits behind it.
     const subscription = subscribe(
       desk.announced,
@@ -94,7 +94,7 @@ for (const ack of ['broker', 'end-to-end'] as const) {
         prepare: async ({ event: { id }, call }) => (id < 4 ? undefined : notify(call, id)),
         run: ({ event: { id } }) => void seen.finished.push(id),
       },
-      { ack },
+      { transport },
     )
     const subscriber = service(agent, database, { ...base, subscriptions: [subscription] })
     const finished = await runPaused(subscriber, { broker: 'reliable' })

@@ -1,6 +1,6 @@
 /**
  * Tests event delivery through a reliable or faulty broker. A faulty broker loses events unless the
- * edge uses end-to-end acknowledgements.
+ * edge bypasses it with `transport: 'http'`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,6 +15,7 @@ import {
   system,
   type System,
   subscribe,
+  type SubscriptionOptions,
 } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
@@ -32,11 +33,8 @@ const bank = contract('bank', {
 
 const migrations = (of: string): URL => new URL(`./${of}/migrations/`, import.meta.url)
 
-/**
- * Builds a bank and an audit service that subscribes to deposits with the given acknowledgement
- * mode.
- */
-function createAuditedSystem(ack: 'broker' | 'end-to-end'): System {
+/** Builds a bank and an audit service that subscribes to deposits. */
+function createAuditedSystem(subscription: SubscriptionOptions): System {
   const bankService = service(bank, sql({ migrations: migrations('bank') }), {
     handlers: {
       deposit: async ({ tx, input, emit }) => {
@@ -53,7 +51,7 @@ function createAuditedSystem(ack: 'broker' | 'end-to-end'): System {
         async ({ tx, event: { id, cents } }) => {
           await tx.query('insert into seen (id, cents) values ($1, $2)', [id, cents])
         },
-        { ack },
+        subscription,
       ),
     ],
   })
@@ -61,10 +59,10 @@ function createAuditedSystem(ack: 'broker' | 'end-to-end'): System {
 }
 
 async function runDeposits(
-  ack: 'broker' | 'end-to-end',
+  subscription: SubscriptionOptions,
   options: Partial<SimulateOptions>,
 ): Promise<SimulationResult> {
-  return simulate(createAuditedSystem(ack), {
+  return simulate(createAuditedSystem(subscription), {
     workload: async (world) =>
       world.concurrently(OPERATIONS, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
@@ -79,19 +77,15 @@ async function runDeposits(
   })
 }
 
-test('B1: a reliable broker loses no events under any fault, in either acknowledgement mode', async () => {
-  for (const ack of ['broker', 'end-to-end'] as const) {
-    const result = await runDeposits(ack, {
-      broker: 'reliable',
-      seeds: byLevel({ push: 2, full: 6 }),
-    })
-    assertProtected(result, ['crash', 'response-loss'])
-  }
+test('B1: a reliable broker loses no events under any fault', async () => {
+  const result = await runDeposits({}, { broker: 'reliable', seeds: byLevel({ push: 3, full: 8 }) })
+
+  assertProtected(result, ['crash', 'response-loss'])
 })
 
 test('an edge that relies on broker acknowledgements loses the events that a faulty broker drops', async () => {
   const { violations, coverage } = await findFailure({ recorded: 2, searchUpTo: 6 }, (seeds) =>
-    runDeposits('broker', { seeds, broker: 'faulty', faults: ['broker-loss'] }),
+    runDeposits({}, { seeds, broker: 'faulty', faults: ['broker-loss'] }),
   )
 
   assert.equal(violations[0]?.check, 'every deposit is audited once')
@@ -99,21 +93,28 @@ test('an edge that relies on broker acknowledgements loses the events that a fau
   assert.ok((brokerCoverage?.faults['broker-loss'] ?? 0) > 0)
 })
 
-test('with end-to-end acknowledgements, a broker that drops, duplicates and reorders does no harm', async () => {
-  const { violations, faultsFired } = await runDeposits('end-to-end', {
-    broker: 'faulty',
-    // Between them, the seeds of a push have a high probability of each fault.
-    seeds: byLevel({ push: [2, 4, 8, 12], full: 12 }),
-  })
+test("with `transport: 'http'`, a faulty broker loses no events", async () => {
+  const { violations } = await runDeposits(
+    { transport: 'http' },
+    { seeds: byLevel({ push: 2, full: 6 }), broker: 'faulty', faults: ['broker-loss'] },
+  )
 
   assert.deepEqual(violations, [])
-  for (const fault of ['broker-loss', 'broker-duplicate', 'broker-reorder'])
-    assert.ok((faultsFired[fault] ?? 0) > 0, fault)
+})
+
+test('a broker that duplicates and reorders messages does not repeat an effect', async () => {
+  const faults = ['broker-duplicate', 'broker-reorder'] as const
+  const result = await runDeposits(
+    {},
+    { seeds: byLevel({ push: 4, full: 12 }), broker: 'faulty', faults },
+  )
+
+  assertProtected(result, faults)
 })
 
 test('with a broker the same seed has the same hash', async () => {
   const [one, other] = [1, 2].map(async () =>
-    runDeposits('end-to-end', { broker: 'faulty', seeds: byLevel({ push: 1, full: 3 }) }),
+    runDeposits({}, { broker: 'faulty', seeds: byLevel({ push: 1, full: 3 }) }),
   )
 
   assert.equal((await one)?.traceHash, (await other)?.traceHash)

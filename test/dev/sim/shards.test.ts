@@ -130,9 +130,11 @@ test('a dead letter moves with its bucket and still blocks the events behind it'
     },
     sometimes: {
       'it is dead before the move': async ({ sql }) =>
-        (await sql('bank/a')`select from hf.outbox where due_at = 'infinity'`).length > 0,
+        (await sql('bank/a')`select from hf.waiting_event where status = 'parked'`).length > 0,
       'it moves': async (context) =>
-        hasLeftFirstShard(context, `from hf.outbox where due_at = 'infinity'`),
+        hasLeftFirstShard(context, `from hf.waiting_event where status = 'parked'`),
+      'the event behind it is blocked there': async (context) =>
+        hasLeftFirstShard(context, `from hf.waiting_event where status = 'blocked'`),
     },
   })
 
@@ -143,7 +145,7 @@ test('a dead letter moves with its bucket and still blocks the events behind it'
   )
   assert.match(
     violations[0]?.detail ?? '',
-    /^bank>audit: 1 events dead-lettered after 12 .*; bank>audit: 1 events undelivered after 0 attempts$/,
+    /^bank>audit: 1 events dead-lettered after 12 attempts, .*poisoned.* trace \w+$/,
   )
 })
 

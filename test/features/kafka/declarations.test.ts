@@ -31,7 +31,10 @@ test('options that cannot apply are rejected', () => {
     () => subscribe(orders.placed, () => {}, { startFrom: 'latest' }),
     /only to a topic/,
   )
-  assert.throws(() => subscribe(billing.invoiced, () => {}, { ack: 'end-to-end' }), /Remove `ack`/)
+  assert.throws(
+    () => subscribe(billing.invoiced, () => {}, { transport: 'http' }),
+    /Remove `transport`/,
+  )
   assert.throws(() => system('own', { services: [own] }), /only an external service/)
 })
 

@@ -8,6 +8,7 @@ import { inFlight } from './system.ts'
 
 /** Selects one row for each event, saga and job that has not finished. */
 const UNFINISHED = `select from hf.outbox
+  union all select from hf.waiting_event
   union all select from hf.saga where status <> 'completed'
   union all select from hf.job where expires_at is null`
 

@@ -66,10 +66,7 @@ function Group(props: { group: DeadLetterGroup; isOpen: boolean; onToggle: () =>
           {countOf(count, 'letter')}
         </Badge>
         <div>
-          <h2>
-            {rootCause ??
-              cause.replace(/(: …)?[:;] see the service log.*/, ' (its log line is not stored)')}
-          </h2>
+          <h2>{rootCause ?? cause.replace(/(: …)?[:;] see the service log.*/, '')}</h2>
           <p class="muted">
             <span class="mono">{event}</span> · {formatEdge(edge)} · {countOf(keys, 'ordering key')}{' '}
             · oldest {formatDuration(oldestMs)}

@@ -146,6 +146,23 @@ function parseBody(response: WireResponse, what: string): unknown {
   }
 }
 
+/** Returns the events that a failure reports as done. @throws Violation if it has malformed `results`. */
+export function readDoneIds(
+  response: WireResponse,
+  sentIds: readonly string[],
+  what: string,
+): ReadonlySet<string> {
+  const { results = [] } = readProblem(response) ? JSON.parse(toText(response.body)) : {}
+  const unanswered = new Set(sentIds)
+  const isValid = (each: unknown): boolean =>
+    unanswered.delete(Object(each).id) && ['done', 'failed', 'later'].includes(Object(each).result)
+  if (Array.isArray(results) && results.every(isValid))
+    return new Set(results.filter(({ result }) => result === 'done').map(({ id }) => id))
+  throw new Violation(
+    `the \`results\` of ${what} are malformed. Expected an array with at most one member for each event, with its \`id\` and a \`result\` of done, failed or later`,
+  )
+}
+
 /** @throws Violation unless the response is a failure with this code. */
 export function expectFailure(code: Code, response: WireResponse, what: string): void {
   const { status } = catalog[code]

@@ -21,6 +21,7 @@ import {
   expectSuccess,
   inputSchemaOf,
   isSuccess,
+  readDoneIds,
   unexpected,
   withHeader,
 } from './messages.ts'
@@ -313,13 +314,27 @@ async function eventBatch(trial: Trial): Promise<void> {
   const response = await trial.send({ ...batch, body })
   await expectSuccess(trial.operation, response, what)
   await trial.expectEffects(3, what)
-  const invalid = { ...JSON.parse((await trial.request()).body), data: [true] }
-  if ((await validate(inputSchemaOf(trial.operation), invalid.data)).issues === undefined) return
-  const partial = await trial.send({ ...batch, body: `[${known.body},${JSON.stringify(invalid)}]` })
-  if (isSuccess(partial))
-    throw unexpected(
-      'a batch with an invalid event',
-      partial,
-      'a failure, because a success deletes all of its events',
+  if ((await validate(inputSchemaOf(trial.operation), [true])).issues !== undefined)
+    await partialBatch(trial, batch)
+}
+
+/** Sends the known event of `batch`, a new one, an invalid one and another new one, all with one ordering key. */
+async function partialBatch(trial: Trial, batch: ProbeRequest): Promise<void> {
+  const what = 'a batch with an invalid event'
+  const [known, before, behind] = [batch, await trial.request(), await trial.request()].map(
+    ({ body }) => JSON.parse(body),
+  )
+  const invalid = { ...before, id: createId(trial.target), data: [true] }
+  const subject = known.subject ?? known.id
+  const events = [known, before, invalid, behind].map((each) => ({ ...each, subject }))
+  const response = await trial.send({ ...batch, body: JSON.stringify(events) })
+  if (isSuccess(response))
+    throw unexpected(what, response, 'a failure, because a success deletes all of its events')
+  const ids = events.map(({ id }) => id)
+  const done = readDoneIds(response, ids, what)
+  if (done.has(invalid.id) || done.has(behind.id) || (done.has(before.id) && !done.has(known.id)))
+    throw new Violation(
+      `in the results of ${what}, that event or one behind an unfinished event of its subject is done`,
     )
+  if (done.has(before.id)) await trial.expectEffects(4, `${what}, in which one new event is done,`)
 }

@@ -109,8 +109,10 @@ function noDataCondition(system: string, objective: Objective): string {
   // An application's SDK can repeat the last value of a gauge, so its presence is not enough.
   const producer = { system, service: objective.producer }
   const overdue = `${select('overdue', { ...labels, ...producer })}${period}`
-  const isUp = `max_over_time(${select('databaseUp', producer)}${period}) > 0`
-  return `absent_over_time(${overdue}) or on () absent(${isUp})`
+  const isDown = (service: string): string =>
+    `absent(max_over_time(${select('databaseUp', { system, service })}${period}) > 0)`
+  // Behind a broker, only the consumer sees the lag.
+  return `absent_over_time(${overdue}) or on () ${isDown(objective.producer)} or on () ${isDown(objective.service)}`
 }
 
 function burnCondition(rule: BurnRule, labels: Labels): string {
@@ -171,6 +173,17 @@ function operationAlerts(system: string): readonly Rule[] {
   const deadLetters = select('deadLetters', { system })
   const stuck = select('sagas', { system, state: 'stuck' })
   return [
+    {
+      alert: 'HoldfastEventsStuck',
+      expr: `${aggregate('max', ['system', 'service', 'edge'], select('outboxLag', { system }))} > 600`,
+      for: '5m',
+      labels: { severity: 'ticket' },
+      annotations: {
+        summary: `{{ $labels.${prometheusLabel('edge')} }} has an event that is over 15 minutes late`,
+        description: 'Run `holdfast dead-letters list` to see the errors of failing events.',
+        runbook: runbook('events-are-late'),
+      },
+    },
     {
       alert: 'HoldfastDeadLetters',
       expr: `${aggregate('max', ['system', 'service', 'edge'], deadLetters)} > 0`,

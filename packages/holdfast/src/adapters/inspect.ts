@@ -1,5 +1,5 @@
 /**
- * Read-only inspections of NATS, Kafka and of certificate files, for `holdfast doctor`.
+ * Read-only inspections of NATS, Kafka and of certificate files, for the command line.
  */
 import { HoldfastError } from '../base/errors/index.ts'
 import type { Config, KafkaAddress } from '../host/index.ts'
@@ -29,17 +29,23 @@ export async function inspectKafka(
   address: KafkaAddress,
   topic: Topic,
 ): Promise<TopicState | undefined> {
-  const { href } = adapterUrl('kafka/topic-admin')
-  const { inspect } = await importOptional<typeof import('./kafka/topic-admin.ts')>(href).catch(
-    (cause: unknown) => {
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: 'Kafka is configured, but its client is not installed',
-        fix: 'npm install @platformatic/kafka',
-        cause,
-      })
-    },
-  )
+  const { inspect } = await importKafka<typeof import('./kafka/topic-admin.ts')>('topic-admin')
   return inspect(address, topic)
+}
+
+/** Loads the optional Kafka client, and returns the function that reads a topic's history. @throws HF_CONFIG_INVALID */
+export async function loadKafkaHistory(): Promise<typeof import('./kafka/history.ts').readHistory> {
+  return (await importKafka<typeof import('./kafka/history.ts')>('history')).readHistory
+}
+
+function importKafka<Module>(name: string): Promise<Module> {
+  return importOptional<Module>(adapterUrl(`kafka/${name}`).href).catch((cause: unknown) => {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'Kafka is configured, but its client is not installed',
+      fix: 'npm install @platformatic/kafka',
+      cause,
+    })
+  })
 }
 
 /**

@@ -109,7 +109,7 @@ function addOperationalCommands(cli: Command): void {
     cli.command('projections').description('inspect, retry and rebuild projections'),
   )
   addReconcileCommands(cli.command('reconcile').description('inspect drift and run comparisons'))
-  addKafkaCommands(cli.command('kafka').description('inspect and resume Kafka topics'))
+  addKafkaCommands(cli.command('kafka').description('inspect, resume and replay Kafka topics'))
   addDeadLetterCommands(
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
   )

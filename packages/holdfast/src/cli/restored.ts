@@ -46,7 +46,10 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       if (options.yes) await migrate(database, [], { features })
       const audit = auditStatement(operator, { kind: 'database', name, action })
       const sequences = options.yes ? await repair(database, skipIds, audit) : []
-      return { service: name, shard, ...(await restoreStatus(database)), sequences }
+      const status = await restoreStatus(database)
+      const lostEvents =
+        status.state === 'incomplete' ? undefined : await findLostEvents(system, service, database)
+      return { service: name, shard, ...status, sequences, lostEvents }
     },
     selectService(system, options.service),
   )
@@ -56,7 +59,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
     const own = services.filter((each) => each.service === service.name)
     if (own[0]?.shard === undefined || own.some(({ state }) => state === 'incomplete')) continue
     shardProblems.push(...(await checkOwners(system, service, options)))
-    if (parksEvents(system, service))
+    if (own[0].lostEvents !== undefined)
       shardProblems.push(
         `${service.name}/${own[0].shard} stores the failed and held events of all shards. If it lost commits, also reconcile the tenants of the other shards.`,
       )
@@ -67,25 +70,38 @@ export async function runRestored(folder: string, options: Options): Promise<voi
     print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
     for (const { name, lastValue } of each.sequences)
       print(`  ${name} continues after ${lastValue}`)
+    const { edges, after } = each.lostEvents ?? {}
+    if (edges !== undefined)
+      print(
+        `  If it lost commits, the events of ${edges.join(', ')} that arrived after ${after ?? 'its creation'} are missing, and the broker cannot deliver them again.`,
+      )
   }
   for (const problem of shardProblems) print(problem)
   if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
 }
 
-/** True if the service keeps the only copy of events that it cannot handle yet. */
-function parksEvents(system: System, { name }: Service): boolean {
+/** Returns the incoming edges whose broker deletes what it has delivered, and when this database last recorded an event. */
+async function findLostEvents(
+  system: System,
+  { name }: Service,
+  database: Database,
+): Promise<{ readonly edges: readonly string[]; readonly after: string | null } | undefined> {
   const { nats, redisUrl, natsServersByService, redisUrlsByService } = readConfig(
     process.env,
     system,
   )
-  // Kafka's positions are restored with the parked events, so it delivers the lost ones again.
+  // Kafka's positions are restored with the waiting events, so it delivers the lost ones again.
   const broker = nats ?? redisUrl ?? natsServersByService.get(name) ?? redisUrlsByService.get(name)
-  return (
-    broker !== undefined &&
-    system.eventEdges.some(
-      ({ source, target, isPushed }) => target === name && source !== name && !isPushed,
-    )
+  const edges = system.eventEdges
+    .filter(({ source, target, isPushed }) => target === name && source !== name && !isPushed)
+    .map((edge) => edge.name)
+  if (broker === undefined || edges.length === 0) return undefined
+  const { rows } = await database.query<{ after: string | null }>(
+    `select to_json(max(created_at)) #>> '{}' as after from hf.inbox where kind = (select hf.inbox_kind('event'))`,
+    [],
+    { timeoutMs: 600_000 },
   )
+  return { edges, after: rows[0]?.after ?? null }
 }
 
 /** Describes how the shards disagree about owners. The command fails if the service could not start. */

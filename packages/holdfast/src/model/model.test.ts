@@ -213,7 +213,6 @@ test('a system derives one event edge for each pair of producer and consumer', (
       target: 'orders',
       events: ['charged'],
       nonBlockingEvents: [],
-      ack: 'broker',
       contentMode: 'structured',
     },
   ])

@@ -53,7 +53,7 @@ export type Objective = {
   | { readonly kind: 'latency'; readonly operation: string; readonly withinMs: number }
   | {
       readonly kind: 'lag'
-      /** The service that emits the event, and whose outbox the lag is measured in. */
+      /** The service that emits the event. It measures the lag, unless a broker carries the event. */
       readonly producer: string
       /** Such as `orders>ledger`. */
       readonly edge: string

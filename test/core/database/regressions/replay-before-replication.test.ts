@@ -184,7 +184,7 @@ test('the relay does not read an event until a standby has it', async () => {
   const read = deleteAndFetch(
     database,
     { edge: 'store>feed', partitions: [0] },
-    { limit: 1, skips: [], delivered: [] },
+    { limit: 1, delivered: [] },
   )
   await untilWaiting(1, read)
   const waiting = await queryOnce(primary.url, `select ${WAITING_FOR_STANDBY}`)

@@ -29,6 +29,7 @@ import {
 } from '../../../../packages/holdfast/src/model/index.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import {
+  clear,
   createTestContext,
   emitSteps,
   eventDatabase,
@@ -95,7 +96,7 @@ async function startEdge(
   const network = { send, listen: () => Promise.reject(new Error('the test has no ports')) }
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
   const source = await eventDatabase(connectPostgres({ url, poolSize: 4 }))
-  await source.query('truncate seen, hf.outbox')
+  await clear(source)
   const queues = new MemoryBroker(world)
   const warnings: string[] = []
   const logs = {

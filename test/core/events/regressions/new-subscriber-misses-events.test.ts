@@ -8,7 +8,10 @@ import {
   declaredRoutes,
   retireSubscriptions,
 } from '../../../../packages/holdfast/src/execution/outbox/index.ts'
-import { purgeOrphanedEvents } from '../../../../packages/holdfast/src/events/index.ts'
+import {
+  listDeadLetters,
+  purgeOrphanedEvents,
+} from '../../../../packages/holdfast/src/events/index.ts'
 import { nodeClock, nodeTimers } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { writeEvents } from '../../../../packages/holdfast/src/execution/outbox/writer.ts'
 import { pglite } from '../../../support/databases.ts'
@@ -180,22 +183,19 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await shop.emit(placed, 'placed', 2)
 
     // One more counted failure would make it a dead letter.
-    await eventually(async () => (await shop.waiting('last_error is not null')) === 1)
-    await eventually(async () => {
-      await shop.orders.query(
-        `update hf.outbox set attempts = 11, last_error = 'rewound', due_at = now()
-         where last_error is not null and attempts < 11`,
-      )
-      return (
-        (await shop.waiting(`attempts >= 11 and last_error like 'HF_EVENT_NO_SUBSCRIPTION%'`)) === 1
-      )
-    })
-    const dead = await shop.waiting(`due_at = 'infinity'`)
+    const rewind = `update hf.waiting_event set failures = 44, error = 'rewound', wake_at = now()
+      where status = 'scheduled' and failures < 44`
+    const rejected = `select status from hf.waiting_event where failures >= 44 and error like 'HF_EVENT_NO_SUBSCRIPTION%'`
+    await eventually(async () => (await shop.orders.query(rewind)).rowCount === 1)
+    await eventually(async () => (await shop.orders.query(rejected)).rowCount === 1)
+    const dead = await listDeadLetters(shop.orders)
     await shop.start('ledger', both)
-    await shop.orders.query('update hf.outbox set due_at = now() where last_error is not null')
+    await shop.orders.query(
+      `update hf.waiting_event set wake_at = now() where status = 'scheduled'`,
+    )
     await shop.drained()
 
-    assert.deepEqual([dead, await shop.seen()], [0, [1, 2]])
+    assert.deepEqual([dead, await shop.seen()], [[], [1, 2]])
   })
 
   test('receives what was emitted during a rollback of the producer', async () => {

@@ -1,29 +1,24 @@
 /**
  * While a snapshot such as that of `pg_dump` was open, each poll of the outbox read the index entries
- * of all earlier delayed, failed and redriven events.
+ * of all earlier delayed events.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { Parking } from '../../../../packages/holdfast/src/events/broker/parking.ts'
-import { redrive } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import {
   BacklogGauge,
   deleteAndFetch,
   deleteDelivered,
-  fetchRetries,
-  findDueFlows,
-  findDuePartitions,
-  flowOf,
+  findDueEdges,
   LowWatermarks,
   partitionsOf,
-  recordFailures,
+  moveToQueue,
   selectNextDue,
   watermarksOf,
 } from '../../../../packages/holdfast/src/execution/outbox/index.ts'
 import { measureDatabase } from '../../../../packages/holdfast/src/host/metrics/measure-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { EDGE, recordingBroker, Relays } from '../../../support/event-relays.ts'
+import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../../support/event-relays.ts'
 import {
   clear,
   createTestContext,
@@ -61,26 +56,6 @@ async function whileOpen<T>(text: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Records a failure on all rows, or on one. Without a delay they become dead letters. */
-async function fail(delayMs: number | undefined, id?: string): Promise<void> {
-  const { rows } = await database.query<{ partition: number; seq: string; id: string }>(
-    'select partition, seq::text, id from hf.outbox where id = coalesce($1, id)',
-    [id ?? null],
-  )
-  await recordFailures(
-    database,
-    EDGE,
-    rows.map(({ partition, seq, id: own }) => ({
-      partition,
-      seq,
-      id: own,
-      error: 'HF_X: no',
-      attempts: 1,
-      delayMs,
-    })),
-  )
-}
-
 async function advance(
   watermarks: LowWatermarks,
   world: ReturnType<typeof manualWorld>,
@@ -92,7 +67,7 @@ async function advance(
 }
 
 async function fetchIds(): Promise<string[]> {
-  const options = { limit: 10, skips: [], delivered: [], watermarkOf: watermarksOf(database) }
+  const options = { limit: 10, delivered: [], watermarkOf: watermarksOf(database) }
   return (await deleteAndFetch(database, GROUP, options)).messages.map(({ id }) => id)
 }
 
@@ -112,13 +87,9 @@ async function measurePolls(): Promise<Record<string, number>> {
   const watermarkOf = watermarksOf(database)
   const params: unknown[] = []
   const nextDue = selectNextDue(PARTITIONS, watermarkOf, (value) => `$${params.push(value)}`)
-  const context = createTestContext({ system, service: producer }, { world, database })
   const polls = {
-    poll: () => findDuePartitions(database, PARTITIONS, watermarkOf),
+    poll: () => findDueEdges(database, PARTITIONS, watermarkOf),
     fetch: fetchIds,
-    flows: () => findDueFlows(database, EDGE, '', watermarkOf),
-    retries: () =>
-      fetchRetries(database, GROUP, flowOf({ event: 'orders.placed' }), 10, watermarkOf),
     probe: () => database.query(`select ${nextDue}`, params),
     backlog: () =>
       new BacklogGauge({ database, clock: world.clock }, system.eventEdges, orders).measure(
@@ -126,7 +97,6 @@ async function measurePolls(): Promise<Record<string, number>> {
         watermarkOf,
       ),
     metrics: () => measureDatabase(database, system, producer, 10_000),
-    parking: () => new Parking(context, { edge: EDGE, partition: 1 }, []).findBlockedKeys(['k']),
   }
   const read: Record<string, number> = {}
   for (const [name, poll] of Object.entries(polls)) {
@@ -137,37 +107,26 @@ async function measurePolls(): Promise<Record<string, number>> {
   return read
 }
 
-/** Fails and then deletes the events that are due, and returns how much each statement read. */
+/** Moves one due event to the queue and deletes the others, and returns how much each statement read. */
 async function measureWrites(): Promise<Record<string, number>> {
-  const options = { limit: 10, skips: [], delivered: [], watermarkOf: watermarksOf(database) }
+  const options = { limit: 10, delivered: [], watermarkOf: watermarksOf(database) }
   const { messages } = await deleteAndFetch(database, GROUP, options)
-  const failures = messages.map(({ partition, seq, id }) => ({
-    partition,
-    seq,
-    id,
-    error: 'HF_X: no',
-    attempts: 1,
-    delayMs: 0,
-  }))
   const start = await countRead()
-  await recordFailures(database, EDGE, failures)
+  await moveToQueue(database, EDGE, messages.slice(0, 1), [])
   const between = await countRead()
-  await deleteDelivered(database, EDGE, messages)
-  return { failure: between - start, deletion: (await countRead()) - between }
+  await deleteDelivered(database, EDGE, messages.slice(1))
+  return { move: between - start, deletion: (await countRead()) - between }
 }
 
 describe('the watermarks of the outbox', () => {
   beforeEach(() => clear(database))
 
-  test('no poll reads the entries of events that were delayed, retried and redriven', async () => {
+  test('no poll reads the entries of events that were delayed', async () => {
     const world = manualWorld()
     const watermarks = new LowWatermarks(database, world.clock)
 
     await whileOpen('select 1', async () => {
       await database.query(INSERT, ['old', 1_000, true])
-      await fail(0)
-      await fail(undefined)
-      await redrive(database, {}, { by: 'ada', reason: 'repaired' })
       await database.query('delete from hf.outbox')
       const unbounded = await measurePolls()
       await advance(watermarks, world)
@@ -175,7 +134,6 @@ describe('the watermarks of the outbox', () => {
       // The statistics now say that the table is empty, which makes all plans look equally cheap.
       await database.query('analyze hf.outbox')
       await database.query(INSERT, ['new', 2, true])
-      await fail(0, 'new1')
       const withWork = { ...(await measurePolls()), ...(await measureWrites()) }
 
       assert.ok(Math.min(...Object.values(unbounded)) >= 250, JSON.stringify(unbounded))
@@ -184,7 +142,7 @@ describe('the watermarks of the outbox', () => {
     })
   })
 
-  test('an event that waits behind a dead letter does not hold the watermark back, and keeps its turn', async () => {
+  test('an event that waits behind a dead letter does not hold the watermark back', async () => {
     const world = manualWorld()
     const watermarks = new LowWatermarks(database, world.clock)
     const write = (id: string): Promise<unknown> =>
@@ -193,23 +151,17 @@ describe('the watermarks of the outbox', () => {
         [EDGE, id],
       )
     await write('dead')
-    await fail(undefined)
     await write('second')
+    await queueOutbox(database, DEAD)
 
     const read = await whileOpen('select 1', async () => {
       await database.query(INSERT, ['old', 1_000, false])
-      await database.query(`delete from hf.outbox where key <> 'k'`)
+      await database.query(`delete from hf.outbox`)
       await advance(watermarks, world)
       return measurePolls()
     })
-    await database.query(`delete from hf.outbox where id = 'dead'`)
-    const due = await findDuePartitions(database, PARTITIONS, watermarks.lookup)
-    await write('third')
-    await advance(watermarks, world)
 
     assert.ok(Math.max(...Object.values(read)) < 20, JSON.stringify(read))
-    assert.deepEqual(due, [{ edge: EDGE, partition: 1, hasFirstAttempts: true }])
-    assert.deepEqual(await fetchIds(), ['second', 'third'])
   })
 
   test('a relay that delivers nothing itself also advances its watermarks', async () => {
@@ -243,19 +195,6 @@ describe('the watermarks of the outbox', () => {
     await emitSteps(context, 'noted', [{ key: '', n: 1 }], { at: new Date(0) })
 
     assert.equal((await fetchIds()).length, 1)
-  })
-
-  test('a failure of an old event blocks its key, also if the clock has stepped back', async () => {
-    const world = manualWorld()
-    await database.query(INSERT, ['k', 1, true])
-    await advance(new LowWatermarks(database, world.clock), world)
-    await database.query(INSERT, ['k', 1, false])
-    await database.query(`update hf.outbox set id = 'next' where due_at is null`)
-
-    await fail(-3_600_000, 'k1')
-
-    assert.deepEqual(await fetchIds(), [])
-    assert.equal((await findDueFlows(database, EDGE, '', watermarksOf(database))).due.length, 1)
   })
 
   test('a delayed event that a clock step put below the watermark is found within a minute', async () => {

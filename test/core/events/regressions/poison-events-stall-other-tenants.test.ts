@@ -6,7 +6,7 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
 import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import type { Message } from '../../../../packages/holdfast/src/events/envelope/message.ts'
-import { listDeadLetters } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { PartialDeliveryError } from '../../../../packages/holdfast/src/events/envelope/results.ts'
 import { engines } from '../../../support/databases.ts'
 import { EDGE, recordingBroker, Relays } from '../../../support/event-relays.ts'
 import {
@@ -64,26 +64,14 @@ for (const engine of engines) {
         await write('bad', 3_000, evil)
         relays.start(broker, world)
 
-        for (const name of ['a', 'b', 'c'])
-          assert.ok((await measure(world, broker.sent, name, acme)) <= 2_500)
+        for (const name of ['a', 'b', 'c']) {
+          const waitMs = await measure(world, broker.sent, name, acme)
+          assert.ok(waitMs <= 2_500, `${name} has waited for ${waitMs} ms`)
+        }
       })
     }
 
-    test('the failing events become dead letters once another event has succeeded', async () => {
-      const world = manualWorld({ float: 0.002 })
-      const broker = recordingBroker(failIfBad)
-      await write('bad', 20, 'evil')
-      relays.start(broker, world)
-      await until(world, () => broker.sent.length > 20)
-      await measure(world, broker.sent, 'a', 'acme')
-
-      await until(world, async () => {
-        await relays.makeDue()
-        return (await listDeadLetters(database)).length === 20
-      })
-    })
-
-    test("a tenant's events that hang delay another tenant's only until their first timeout", async () => {
+    test("a tenant's events that hang delay another tenant's only during their first attempt", async () => {
       const world = manualWorld({ float: 0.5 })
       const stopped = new AbortController()
       const broker = recordingBroker(async (message) => {
@@ -91,8 +79,14 @@ for (const engine of engines) {
         await sleep(world.timers, 10_000, stopped.signal)
         throw new HoldfastError('HF_CALL_TIMEOUT', { detail: 'no response' })
       })
+      const deliverAll: typeof broker.deliverAll = async (target, messages, timeoutMs) => {
+        if (!messages.some(isBad)) return broker.deliverAll?.(target, messages, timeoutMs)
+        // The hanging handlers take all slots, so the early response has no results.
+        await sleep(world.timers, 1_000, stopped.signal)
+        throw new PartialDeliveryError('HF_EVENT_UNACKNOWLEDGED', { detail: 'still running' })
+      }
       await write('bad', 200, 'evil')
-      relays.start(broker, world)
+      relays.start({ ...broker, deliverAll }, world)
 
       const waitsMs: number[] = []
       for (const name of ['a', 'b', 'c'])
@@ -100,15 +94,17 @@ for (const engine of engines) {
       stopped.abort()
 
       assert.ok(
-        waitsMs.every((ms, index) => ms <= (index === 0 ? 11_000 : 1_000)),
+        waitsMs.every((ms, index) => ms <= (index === 0 ? 2_500 : 1_000)),
         waitsMs.join(),
       )
     })
 
-    test('T2: an event that crashes the process takes no other event with it', async () => {
+    test('an event that crashes the process takes no other event with it', async () => {
       await write('bad', 1, 'evil')
       await write('innocent', 8, 'acme')
       const inFlight: string[][] = []
+      // The first attempt is one batch. Only the queue counts crashes.
+      await relays.runUntilCrash(() => true)
 
       for (let crashes = 0; crashes < 3; crashes += 1) {
         const sent: string[] = []

@@ -149,7 +149,7 @@ test('a redriven dead letter and the event behind it are still late', async (t) 
   )
   const client = new Client(url)
   await client.connect()
-  await client.query(`update hf.outbox set created_at = created_at - interval '2 days'`)
+  await client.query(`update hf.waiting_event set enqueued_at = enqueued_at - interval '2 days'`)
   await client.end()
 
   isBroken = false

@@ -66,7 +66,7 @@ const receiptsService = service(receipts, database, {
     subscribe(orders.paid, async ({ tx, event: { orderId, sku, cents }, log }) => {
       const { rows } = await tx.query('select 1 from templates where sku = $1', [sku])
       if (rows.length > 0) return log.info('receipt sent', { orderId, sku, cents })
-      // Only this code makes a dead letter at once. Any other needs two minutes of retries.
+      // Only this code makes a dead letter at once. Any other needs a day of retries.
       throw new HoldfastError('HF_EVENT_EXPIRED', { detail: `there is no <template> for ${sku}` })
     }),
   ],

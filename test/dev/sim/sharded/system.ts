@@ -142,10 +142,14 @@ const auditService = service(
       withdraw: () => {},
     },
     subscriptions: [
-      subscribe(bank.posted, async ({ tx, event: { account, version, what } }) => {
-        if (what === `deposit ${POISON}`) throw new Error('poisoned')
-        await tx.query('insert into seen (account, version) values ($1, $2)', [account, version])
-      }),
+      subscribe(
+        bank.posted,
+        async ({ tx, event: { account, version, what } }) => {
+          if (what === `deposit ${POISON}`) throw new Error('poisoned')
+          await tx.query('insert into seen (account, version) values ($1, $2)', [account, version])
+        },
+        { retry: { maxAttempts: 12, maxDelay: '30s' } },
+      ),
     ],
   },
 )

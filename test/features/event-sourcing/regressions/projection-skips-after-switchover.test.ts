@@ -9,7 +9,7 @@ import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { LowWatermarks } from '../../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
 import {
   deleteAndFetch,
-  findDuePartitions,
+  findDueEdges,
 } from '../../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { waitFor } from '../../../support/leaders/wait-for.ts'
 import { manualWorld } from '../../../support/event-world.ts'
@@ -134,11 +134,9 @@ test('W4: a relay does not use its watermarks on a server that was rewound', asy
 
   await queryOnce(green, emit('first'))
   await moveTo(green)
-  assert.deepEqual(await findDuePartitions(rig.database, [partition], polling.lookup), [
-    { ...partition, hasFirstAttempts: true },
-  ])
+  assert.deepEqual(await findDueEdges(rig.database, [partition], polling.lookup), new Set(['a>b']))
   await queryOnce(green, `select setval('hf.seq', 600); ${emit('second')}`)
-  const options = { limit: 10, skips: [], delivered: [], watermarkOf: fetching.lookup }
+  const options = { limit: 10, delivered: [], watermarkOf: fetching.lookup }
   const { messages } = await deleteAndFetch(rig.database, { edge: 'a>b', partitions: [0] }, options)
 
   assert.deepEqual(

@@ -184,7 +184,7 @@ for (const engine of engines) {
     )
   })
 
-  test(`${engine.name}: an erasure reaches events, snapshots and the outbox, and keeps the balance`, async () => {
+  test(`${engine.name}: an erasure reaches events, snapshots and undelivered events, and keeps the balance`, async () => {
     await using rig = await StreamRig.open(engine, { follower: createFollower() })
     await rig.run(({ streams }) =>
       streams.append(account, 'a', [open('a', 'Ada'), ...deposits('a', 5)], ANY),
@@ -192,17 +192,22 @@ for (const engine of engines) {
     await rig.run(({ streams }) => streams.append(account, 'b', open('b', 'Ben'), ANY))
     const skipped = `(select * from hf.outbox where payload ->> 'name' = 'Ada') as letter`
     await rig.column('bank', buildAuditInsert(skipped, ["'skip'", "'operator'", "''"]))
+    await rig.column(
+      'bank',
+      `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, error)
+       select 'bank>other', '', gen_random_uuid(), id, key, payload, headers, 'parked', 'HF_HANDLER_FAILED: Ada' from ${skipped}`,
+    )
     const tablesWith = async (name: string) =>
       rig.column(
         'bank',
-        ['stream_event', 'stream_snapshot', 'outbox', 'inbox']
+        ['stream_event', 'stream_snapshot', 'outbox', 'waiting_event', 'inbox']
           .map(
             (table) =>
               `select '${table}' where exists (select from hf.${table} t where t::text like '%${name}%')`,
           )
           .join(' union all '),
       )
-    assert.equal((await tablesWith('Ada')).length, 4)
+    assert.equal((await tablesWith('Ada')).length, 5)
 
     const result = await rig.run(async ({ streams }) => {
       await streams.append(account, 'a', open('a', 'Ada Lovelace'), ANY)

@@ -89,7 +89,11 @@ test('the target takes over the subscriptions and settings that it has missed', 
   await rig.deposit(rig.ownerIn(1))
 
   assert.deepEqual(
-    await rig.column('b', `select edge from hf.outbox where edge <> 'wallets>audit' order by 1`),
+    await rig.column(
+      'b',
+      `select edge from (select edge from hf.outbox union all select name from hf.waiting_event) as events
+       where edge <> 'wallets>audit' order by 1`,
+    ),
     ['wallets>early', 'wallets>late'],
   )
   for (const table of ['idempotency_scope', 'saga_control']) {

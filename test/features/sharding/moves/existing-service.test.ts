@@ -132,14 +132,14 @@ test('the check finds an earlier event whose shard key is unknown, and assigns n
   await using rig = await openOnServers(2)
   await rig.column(
     'a',
-    `insert into hf.outbox (edge, partition, id, key, payload, headers, due_at, last_error)
-     values ('wallets>audit', 0, 'e1', 'ada', '{}', '{"event":"wallets.removed"}', 'infinity', 'HF_HANDLER_FAILED')`,
+    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status)
+     values ('wallets>audit', '', gen_random_uuid(), 'e1', 'ada', '{}', '{"event":"wallets.removed"}', 'parked')`,
   )
 
   const { problems } = await rig.mover().check({ buckets: [1], to: 'b' })
 
   assert.match(problems.join(), /undelivered event wallets.removed from before it was sharded/)
-  assert.deepEqual(await rig.column('a', 'select bucket::int from hf.outbox'), [-1])
+  assert.deepEqual(await rig.column('a', 'select bucket::int from hf.waiting_event'), [-1])
 })
 
 test('a move to a shard that no instance has started with is refused', async () => {

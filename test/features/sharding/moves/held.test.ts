@@ -88,9 +88,9 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await rig.assertIntact()
   })
 
-  test(`${engine.name}: timers, delayed events and dead letters move, and E2: order holds`, async () => {
+  test(`${engine.name}: timers and delayed events move, and E2: order holds`, async () => {
     await using rig = await open(engine)
-    const [busy, dead, sleeper] = [rig.ownerIn(1), rig.ownerIn(2), rig.ownerIn(3)]
+    const [busy, sleeper] = [rig.ownerIn(1), rig.ownerIn(2)]
     const inFlight = Promise.withResolvers<void>()
     const arrived = Promise.withResolvers<void>()
     const pass = rig.aroundDelivery
@@ -103,19 +103,12 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await rig.deposit(busy)
     await arrived.promise
     for (const owner of [busy, busy, sleeper]) await rig.deposit(owner)
-    await rig.call('remind', { owner: dead })
-    await rig.column(
-      'a',
-      `update hf.outbox set due_at = 'infinity', last_error = 'x' where key = $1`,
-      [dead],
-    )
-    await rig.deposit(dead)
     for (const operation of ['remind', 'scheduleBonus'])
       await rig.call(operation, { owner: sleeper })
     const sleeping = `select from hf.saga where name = 'bonus' and wake_at > now() + interval '30 minutes'`
     await eventually(async () => (await rig.column('a', sleeping)).length === 1)
 
-    await rig.move({ buckets: [1, 2, 3], to: 'b' })
+    await rig.move({ buckets: [1, 2], to: 'b' })
     await rig.deposit(busy)
     rig.aroundDelivery = pass
     inFlight.resolve()
@@ -123,8 +116,6 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await eventually(async () => (await rig.received(busy)).length === 4)
     assert.deepEqual(await rig.received(busy), [1, 2, 3, 4])
     assert.deepEqual(await rig.column('a', 'select id from hf.outbox'), [])
-    const blocked = 'select last_error from hf.outbox where key = $1 order by seq'
-    assert.deepEqual(await rig.column('b', blocked, [dead]), ['x', null])
     assert.equal(await rig.call('forget', { owner: sleeper }), 1)
     assert.equal((await rig.column('b', sleeping)).length, 1)
     await rig.script(
@@ -401,7 +392,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await refuses({ buckets: [1, 2] }, /on different shards/)
   })
 
-  test(`${engine.name}: the holding table has every column of the outbox`, async () => {
+  test(`${engine.name}: each holding table has every column of its original`, async () => {
     await using rig = await open(engine)
     const columns = (table: string): Promise<unknown[]> =>
       rig.column(
@@ -409,7 +400,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
         `select attname::text from pg_attribute where attrelid = 'hf.${table}'::regclass and attnum > 0 order by attnum`,
       )
 
-    assert.deepEqual(await columns('move_outbox'), await columns('outbox'))
-    assert.deepEqual(await columns('move_cancelable_event'), await columns('cancelable_event'))
+    for (const table of ['outbox', 'cancelable_event', 'waiting_event'])
+      assert.deepEqual(await columns(`move_${table}`), await columns(table))
   })
 }

@@ -34,7 +34,7 @@ test('E1: events keep their order even if an earlier one was updated last', asyn
   for (let n = 0; n < 3; n += 1) await rig.call('remind', { owner })
   const inOrder = 'select id from hf.outbox order by seq'
   const ids = await rig.column('a', inOrder)
-  // An update, such as that of a failed attempt, stores the row behind the later ones.
+  // An update stores the row behind the later ones.
   await rig.column('a', `update hf.outbox set due_at = due_at + interval '1 hour' where id = $1`, [
     ids[0],
   ])

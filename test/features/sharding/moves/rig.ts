@@ -261,11 +261,18 @@ export class MoveRig implements AsyncDisposable {
     return owners
   }
 
+  /** The database of `audit`. */
+  get audit(): Database {
+    return openDatabase(borrow(this.#auditPool), this.world)
+  }
+
   /** Returns the balances that `audit` has received for an owner, in order. */
   async received(owner: string): Promise<readonly number[]> {
-    const { rows } = await openDatabase(borrow(this.#auditPool), this.world).query<{
-      balance: number
-    }>('select balance from log where owner = $1 order by n', [owner], { timeoutMs: 60_000 })
+    const { rows } = await this.audit.query<{ balance: number }>(
+      'select balance from log where owner = $1 order by n',
+      [owner],
+      { timeoutMs: 60_000 },
+    )
     return rows.map(({ balance }) => balance)
   }
 
@@ -313,6 +320,7 @@ const LEFTOVERS = `
   union all select 'saga' from hf.saga where name = 'holdfast.move' and expires_at is null
   union all select 'marker' from hf.move_marker
   union all select 'held event' from hf.move_outbox
+  union all select 'held waiting event' from hf.move_waiting_event
   union all select 'held key binding' from hf.move_key_binding
   union all select 'inbox row' from hf.inbox join hf.shard_bucket using (bucket) where shard_bucket.state <> 'owned'`
 

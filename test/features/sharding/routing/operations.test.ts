@@ -12,6 +12,8 @@ import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
 import { FEATURES } from 'holdfast/internal'
 import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
 import { waitUntil } from '../../../support/broker-rig.ts'
+import { PARK_OUTBOX_SQL } from '../../../support/park-outbox.ts'
+import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { linkTemplate } from '../../../support/pglite-template.ts'
@@ -47,9 +49,7 @@ describe('operating a sharded service', () => {
     await instance.call(carts.announce, { customer, note: 'dead', delayMs: 3_600_000 })
     await rig.waitForNotes('a', customer, ['reserved'])
     await instance.drain()
-    await rig
-      .database('a')
-      .query(`update hf.outbox set due_at = 'infinity', last_error = 'HF_HANDLER_FAILED: x'`)
+    await rig.database('a').query(PARK_OUTBOX_SQL)
     await rig.move(0, 'a', 'b')
 
     assert.equal((await run('sagas', 'cancel', 'checkout', 'order')).result, 'canceled')
@@ -121,7 +121,7 @@ describe('shards that were restored to different times', () => {
   const REWIND_SOURCE = `update hf.shard_bucket set state = 'owned' where bucket = 0;
     update hf.shard_route set shard = 'a', epoch = 1 where bucket = 0`
 
-  test('with a broker, `restored` warns that the first shard had the parked events of all', async () => {
+  test('with a broker, `restored` names the missing events, and the shard that had the waiting ones', async () => {
     const args = ['restored', 'examples/market', '--service=cart', '--yes']
     const shards = {
       DATABASE_URL: await freshPostgresUrl(),
@@ -130,11 +130,18 @@ describe('shards that were restored to different times', () => {
     }
 
     await runCli(['migrate', 'examples/market', '--service=cart'], shards)
+    await queryOnce(
+      shards.DATABASE_URL_CART,
+      `insert into hf.inbox (id, kind, state, created_at)
+       select gen_random_uuid(), hf.inbox_kind(kind), 'done', at::timestamptz
+       from (values ('event', '2026-01-15'), ('event', '2026-02-15'), ('command', '2026-03-15')) as given(kind, at)`,
+    )
     const direct = await runCli(args, shards)
     const brokered = await runCli(args, { ...shards, HOLDFAST_REDIS_URL: 'redis://127.0.0.1:1' })
 
     assert.match(brokered.out, /cart\/a stores the failed and held events of all shards/)
-    assert.doesNotMatch(direct.out, /held events/)
+    assert.match(brokered.out, /events of \w+>cart that arrived after 2026-02-1\S+ are missing/)
+    assert.doesNotMatch(direct.out, /held events|are missing/)
   })
 
   test('the start refuses an outdated owner until `restored` has closed its copy', async () => {

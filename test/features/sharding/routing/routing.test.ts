@@ -55,14 +55,14 @@ describe('a sharded service', () => {
     assert.deepEqual(await call(carts.all, {}), ['x'])
   })
 
-  test('an event without a shard key stays in the outbox with the reason, and the others are consumed', async () => {
+  test('an event without a shard key waits with the reason, and the others are consumed', async () => {
     await using rig = await Rig.create()
     const { call } = await rig.start()
 
     await call(carts.broadcast, { from: onA, to: ['', onB] })
 
     await rig.waitForNotes('b', onB, ['greeted'])
-    const failed = `select from hf.outbox where last_error like 'HF_SHARD_KEY_INVALID%carts.greeted%'`
+    const failed = `select from hf.waiting_event where error like 'HF_SHARD_KEY_INVALID%carts.greeted%'`
     await waitUntil(
       'the failure is recorded',
       async () => (await rig.database('a').query(failed)).rowCount === 1,

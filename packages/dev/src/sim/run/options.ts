@@ -172,8 +172,8 @@ export interface SimulateOptions {
   readonly replicaCount?: Readonly<Record<string, number>>
   /**
    * Delivers events through a durable message broker instead of HTTP push. A `'faulty'` broker
-   * loses, duplicates and reorders messages that it has acknowledged. Edges with end-to-end
-   * acknowledgment tolerate this.
+   * loses, duplicates and reorders messages that it has acknowledged. An edge with
+   * `transport: 'http'` bypasses it.
    *
    * @defaultValue none
    */

@@ -10,7 +10,7 @@
  */
 import { Consumer, FetchIsolationLevels, ListOffsetTimestamps } from '@platformatic/kafka'
 import type { Position } from '../../features/kafka/index.ts'
-import { isKafkaError, KafkaClient, type KafkaSettings } from './client.ts'
+import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
 import { fetchApi, type Fetched, readRecords } from './fetch.ts'
 import { readMetadata } from './topic-admin.ts'
 
@@ -27,7 +27,7 @@ export class PartitionLog {
   readonly #topic: string
   readonly #client: KafkaClient<Consumer>
 
-  constructor(settings: KafkaSettings, topic: string) {
+  constructor(settings: ClientSettings, topic: string) {
     this.#topic = topic
     // It never joins this group. The client's retries would omit the epoch that detects truncation.
     this.#client = new KafkaClient(
@@ -73,10 +73,10 @@ export class PartitionLog {
     })
   }
 
-  /** Returns the first offset, or the end of the committed records, of each partition. @throws HF_BROKER_* */
-  async listOffsets(which: 'earliest' | 'latest'): Promise<readonly bigint[]> {
-    const timestamp =
-      which === 'earliest' ? ListOffsetTimestamps.EARLIEST : ListOffsetTimestamps.LATEST
+  /** Returns the first offset, the end of the committed records, or the first offset from a time in ms, of each partition. @throws HF_BROKER_* */
+  async listOffsets(which: 'earliest' | 'latest' | number): Promise<readonly bigint[]> {
+    const named = { earliest: ListOffsetTimestamps.EARLIEST, latest: ListOffsetTimestamps.LATEST }
+    const timestamp = typeof which === 'number' ? BigInt(which) : named[which]
     return this.#client.run(async (consumer) => {
       await readMetadata(consumer, this.#topic)
       return (

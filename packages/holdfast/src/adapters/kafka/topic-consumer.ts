@@ -12,8 +12,14 @@ import type { Deliver, RelayProblem } from '../../events/index.ts'
 import { PARTITIONS } from '../../execution/outbox/index.ts'
 import { type StoredPosition, TopicPositions } from '../../features/kafka/index.ts'
 import { isKafkaError, KafkaClient } from './client.ts'
+import { gather } from './gather.ts'
 import { PartitionLog } from './partition-log.ts'
-import { PartitionReader, type ReaderOptions, STORED_STATE_TTL_MS } from './partition-reader.ts'
+import {
+  PartitionReader,
+  type Portion,
+  type ReaderOptions,
+  STORED_STATE_TTL_MS,
+} from './partition-reader.ts'
 import { ReadLoop } from './read-loop.ts'
 import { createAdmin, ensureTopic } from './topic-admin.ts'
 
@@ -37,7 +43,7 @@ export class TopicConsumer {
   readonly #readers = new Map<number, PartitionReader>()
   /** The end offsets that were recorded, by partition. */
   readonly #ends = new Map<number, bigint>()
-  #deliver: Deliver = async () => assert(false, 'only a started consumer has readers')
+  #deliver: Deliver | undefined
   #closing: Promise<void> | undefined
   #endsExpireMs = 0
   /** The number of partitions that have a position. */
@@ -45,9 +51,13 @@ export class TopicConsumer {
   /** The number of partitions when the member joined, or 0 if it has to join. */
   #joinedWith = 0
 
-  constructor(options: Omit<ReaderOptions, 'positions'>) {
+  constructor(options: Omit<ReaderOptions, 'positions' | 'consume'>) {
     const { context, settings, topic } = options
-    this.#options = { ...options, positions: new TopicPositions(context.database, topic) }
+    this.#options = {
+      ...options,
+      positions: new TopicPositions(context.database, topic),
+      consume: gather(context.world.timers, (portions) => this.#consume(portions)),
+    }
     this.#admin = createAdmin(settings, topic)
     this.#member = new KafkaClient(settings, topic.name, (base) => this.#createMember(base))
     this.#log = new PartitionLog(settings, topic.name)
@@ -106,6 +116,19 @@ export class TopicConsumer {
     await this.#assign([])
   }
 
+  /** The partitions share one delivery and one commit. */
+  async #consume(portions: readonly Portion[]): Promise<ReadonlySet<number>> {
+    const { topic, positions } = this.#options
+    assert(this.#deliver !== undefined, 'only a started consumer has readers')
+    const isDelivered = await this.#deliver(topic.edge, {
+      messages: portions.flatMap(({ messages }) => messages),
+      mayHaveCrashed: portions.some(({ mayHaveCrashed }) => mayHaveCrashed),
+      isOneAtATime: false,
+      precondition: positions.selectIfAt(portions.map(({ from }) => from)),
+    })
+    return isDelivered ? positions.move(portions) : new Set()
+  }
+
   #createMember(base: BaseOptions): Consumer {
     const { settings, topic } = this.#options
     const member = new Consumer({
@@ -149,9 +172,7 @@ export class TopicConsumer {
     for (const partition of partitions.filter((each) => !this.#readers.has(each)))
       this.#readers.set(
         partition,
-        new PartitionReader(this.#options, this.#deliver, async () =>
-          this.#readPosition(partition),
-        ),
+        new PartitionReader(this.#options, async () => this.#readPosition(partition)),
       )
     const revoked = [...this.#readers].filter(([partition]) => !partitions.includes(partition))
     for (const [partition] of revoked) this.#readers.delete(partition)

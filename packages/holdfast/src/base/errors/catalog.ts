@@ -408,7 +408,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'unknown',
     status: 502,
     title: 'the event could not be delivered',
-    fix: 'Check `last_error` in the outbox row. To retry a dead letter, run `holdfast dead-letters redrive`.',
+    fix: 'Run `holdfast dead-letters list` to see the error. To retry the event now, run `holdfast dead-letters redrive`.',
   },
   HF_EVENT_VERSION_UNSUPPORTED: {
     effect: 'none',
@@ -426,7 +426,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'unknown',
     status: 503,
     title: 'the consumer did not acknowledge the event',
-    fix: 'Check that the consumer is running. The event stays in the outbox and is retried.',
+    fix: 'Check that the consumer is running. The event is kept and retried.',
   },
   HF_EVENT_ORPHANED: {
     effect: 'none',

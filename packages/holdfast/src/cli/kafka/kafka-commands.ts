@@ -26,4 +26,21 @@ export function addKafkaCommands(parent: Command): void {
     .action(async (service, topic, folder, options) =>
       (await kafka()).runResume(service, topic, folder, options),
     )
+  parent
+    .command('replay')
+    .description(
+      'run a time range through one subscription again; without --yes, only count its events',
+    )
+    .argument('<service>', 'the service that subscribes')
+    .argument('<event>', 'the event, such as orders.placed')
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--from <time>', 'the start of the range, such as 2030-01-31T09:00:00Z')
+    .requiredOption('--to <time>', 'the end of the range, which it does not include')
+    .option(...REASON_OPTION)
+    .option(...BY_OPTION)
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
+    .action(async (service, event, folder, options) =>
+      (await import('./replay.ts')).runReplay(service, event, folder, options),
+    )
 }

@@ -3,7 +3,7 @@
  * without a broker: each gets one attempt in order, and then waits on the work queue in this service's database.
  *
  * Invariants:
- *   I1. `deliver` resolves only when each event has been committed or is waiting.
+ *   I1. `deliver` resolves to true only when each event has been committed or is waiting.
  *   I2. A message that may have been in flight at a crash goes to the queue, which counts crashes.
  *   I3. No event is added once `backlog.maxEvents` of the edge are waiting. The broker then keeps it.
  *   I4. The queue determines the producer. A message with an event of another edge or producer is
@@ -70,13 +70,21 @@ export class BrokerReader {
     return this.#queue.stop()
   }
 
-  readonly deliver: Deliver = async (edge, { messages, mayHaveCrashed, isOneAtATime }) => {
+  readonly deliver: Deliver = async (
+    edge,
+    { messages, mayHaveCrashed, isOneAtATime, precondition },
+  ) => {
     const { database, world } = this.#context
     const sender = this.#senders.get(edge)
     assert(sender !== undefined, `${edge} must be an incoming edge`)
-    const events = messages.flatMap((each) => decodeMessage(this.#context, edge, each))
-    if (events.length === 0) return
-    const blocked = await findWaiting(database, edge, events)
+    const events = messages.flatMap((each) =>
+      decodeMessage(edge, each, world.clock.wallMs(), (error) =>
+        reportError(this.#context, 'broker consumer', error),
+      ),
+    )
+    if (events.length === 0) return true
+    const blocked = await findWaiting(database, edge, events, precondition)
+    if (blocked === undefined) return false
     const isLate = this.#queue.findLate(edge)
     // Such a broker's backlog would otherwise be handled by one request per partition.
     const takesTurn = (event: ReceivedEvent): boolean =>
@@ -88,7 +96,7 @@ export class BrokerReader {
     })
     const done = new Set(attempt.done)
     const waiting = events.filter((each) => !done.has(each))
-    if (waiting.length === 0) return
+    if (waiting.length === 0) return true
     await this.#reserve(sender, waiting.length)
     await enqueueReceived(
       database,
@@ -97,6 +105,7 @@ export class BrokerReader {
       attempt.endings,
     )
     this.#queue.announce(edge)
+    return true
   }
 
   /** Each instance uses a tenth of the room between two counts, so counting gets rarer as the limit gets higher. */
@@ -121,16 +130,17 @@ export class BrokerReader {
 
 /** Decodes the events in a message. An invalid message is reported and treated as empty. */
 export function decodeMessage(
-  context: Pick<ServiceContext, 'world' | 'service' | 'onTelemetry'>,
   edge: string,
   { type, body }: Arrival['messages'][number],
+  wallMs: number,
+  onError: (error: unknown) => void,
 ): readonly ReceivedEvent[] {
   try {
     const envelopes = type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
     assertBelongTo(edge, envelopes)
-    return envelopes.map((each) => toReceivedEvent(each, context.world.clock.wallMs()))
+    return envelopes.map((each) => toReceivedEvent(each, wallMs))
   } catch (error) {
-    reportError(context, 'broker consumer', error)
+    onError(error)
     return []
   }
 }
@@ -161,7 +171,7 @@ function toReceivedEvent(envelope: Envelope, wallMs: number): ReceivedEvent {
 }
 
 /** Returns the events as they are stored. The account of a topic's message has to be derived, which can take a query. */
-export async function withAccounts(
+async function withAccounts(
   context: ServiceContext,
   events: readonly ReceivedEvent[],
 ): Promise<readonly StoredEvent[]> {

@@ -227,5 +227,5 @@ function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
   if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable')
     return 'HF_CALL_REJECTED'
   // That is no proof of a crash, because the consumer may pass on the status of its own dependency.
-  return status >= GATEWAY_STATUS_MIN ? 'HF_CALL_TIMEOUT' : 'HF_EVENT_UNDELIVERED'
+  return status >= GATEWAY_STATUS_MIN ? 'HF_CALL_FAILED' : 'HF_EVENT_UNDELIVERED'
 }

@@ -11,6 +11,7 @@
  *       the previous one was acknowledged.
  *   M3. A message that was taken but not acknowledged is redelivered.
  */
+import type { Statement } from '../../db/index.ts'
 import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import type { Partition } from '../../execution/outbox/index.ts'
 import type { RelayProblem } from '../delivery/health.ts'
@@ -49,10 +50,12 @@ export interface Arrival {
   readonly mayHaveCrashed: boolean
   /** True if the broker passes on one message at a time, however many it has. */
   readonly isOneAtATime: boolean
+  /** A query that must return a row, or nothing is delivered. It costs no round trip of its own. */
+  readonly precondition?: Statement
 }
 
-/** Resolves when the messages may be acknowledged. @throws HF_DB_*, HF_OUTBOX_FULL */
-export type Deliver = (edge: string, arrival: Arrival) => Promise<void>
+/** Resolves to true when the messages may be acknowledged, and to false if the precondition fails. @throws HF_DB_*, HF_OUTBOX_FULL */
+export type Deliver = (edge: string, arrival: Arrival) => Promise<boolean>
 
 /** Queues from which Holdfast takes each message. */
 export interface PulledQueues extends QueuesBase {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { runInKeyOrder, type Schedulable } from './key-order.ts'
 
@@ -94,24 +93,4 @@ test('alternating event types still form full batches where key order allows it'
     [0, 2, 4],
     [1, 3, 5],
   ])
-})
-
-test('K3: after a failure nothing starts, and running handlers finish first', async () => {
-  const finished: number[] = []
-  const events = eventsOf([
-    ['a', single],
-    ['b', single],
-    ['a', single],
-    ['b', single],
-    ['b', batchOfThree],
-  ])
-
-  const done = runInKeyOrder(events, 4, async ([event]) => {
-    if (event?.position === 0) throw new RangeError('failed')
-    await setImmediate()
-    finished.push(event?.position ?? -1)
-  })
-
-  await assert.rejects(done, RangeError)
-  assert.deepEqual(finished, [1])
 })

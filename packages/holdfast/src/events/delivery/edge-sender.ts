@@ -1,11 +1,12 @@
 /**
- * Sends the events of one edge, and decides what follows from each answer. First attempts and the work
+ * Sends the events of one edge, and decides what follows from each result. First attempts and the work
  * queue share it, and with it what is known about the consumer.
  *
  * Invariants:
  *   V1. An outage of the whole consumer pauses the edge, and changes nothing about an event.
  *   V2. An error counts against an event only if the consumer has named it, or it was alone in its request.
  *   V3. A timeout or a lost connection counts only if the consumer has passed a health probe just before.
+ *       After a failed probe, it is an outage.
  *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
@@ -66,7 +67,7 @@ export interface Sent<Event> {
 }
 
 /** `unknown` is an error that may be another event's, or that of an outage. */
-type Answer = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly error: unknown }
+type Result = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly error: unknown }
 
 /** Sends the events of one edge through one broker. */
 export class EdgeSender {
@@ -83,6 +84,8 @@ export class EdgeSender {
   readonly #outages: FailureStreaks
   readonly #isAbandoned: (event: string) => boolean
   #probe: Promise<boolean> | undefined
+  /** True if the last request has ended in a timeout or a lost connection. */
+  #isInDoubt = false
 
   /** `isAbandoned` is true for an event type whose subscription no running instance declares. */
   constructor(
@@ -116,7 +119,7 @@ export class EdgeSender {
     return this.#broker.countInstances?.(this.edge.target) ?? 1
   }
 
-  /** True if an event cannot be part of a batch. No inbox row protects a prepare phase that outlasts the answer. */
+  /** True if an event cannot be part of a batch. No inbox row protects a prepare phase that outlasts the response. */
   needsOwnRequest({ headers }: StoredEvent): boolean {
     if (this.#broker.deliverAll === undefined) return true
     if (this.#broker.receiver === undefined && this.edge.contentMode === 'binary') return true
@@ -130,81 +133,83 @@ export class EdgeSender {
     return this.#outages.problems()
   }
 
-  /** Sends untried events, which are answered within a second. It never rejects. */
+  /** Sends untried events, which get a response within a second. It never rejects. */
   sendBatch<Event extends StoredEvent>(events: readonly Event[]): Promise<Sent<Event>> {
     const messages = events.map((each) => this.#toMessage(each, UNTRIED))
-    return this.#send(events, UNTRIED, false, async () =>
+    return this.#send(events, UNTRIED, async () =>
       this.#broker.deliverAll?.(this.edge.target, messages, DELIVERY_MS_MAX),
     )
   }
 
   /** Sends one event, which has the whole timeout. It never rejects. */
   sendAlone<Event extends StoredEvent>(event: Event, history: History): Promise<Sent<Event>> {
-    const { target, name } = this.edge
-    const probe = this.#broker.probe?.bind(this.#broker)
-    const isProbed =
-      history.crashes > 0 || AMBIGUOUS_CODES.some((code) => history.error?.startsWith(code))
-    return this.#send([event], history, isProbed, async () => {
-      if (isProbed && probe !== undefined) {
-        this.#probe ??= probe(target).finally(() => (this.#probe = undefined))
-        const detail = `${target} has failed its health probe`
-        if (!(await this.#probe))
-          throw new HoldfastError('HF_EVENT_UNACKNOWLEDGED', { edge: name, detail })
-      }
-      await this.#broker.deliver(target, this.#toMessage(event, history), DELIVERY_MS_MAX)
-    })
+    return this.#send([event], history, async () =>
+      this.#broker.deliver(this.edge.target, this.#toMessage(event, history), DELIVERY_MS_MAX),
+    )
   }
 
   async #send<Event extends StoredEvent>(
     events: readonly Event[],
     history: History,
-    isProbed: boolean,
     deliver: () => Promise<void>,
   ): Promise<Sent<Event>> {
     const { clock } = this.#context.world
     const startedMs = clock.monotonicMs()
-    let answerOf: (event: Event) => Answer | undefined = () => ({ kind: 'done' })
+    const isSuspect =
+      history.crashes > 0 || AMBIGUOUS_CODES.some((code) => history.error?.startsWith(code))
+    const wasHealthy = !(isSuspect || this.#isInDoubt) || (await this.#probeHealth())
+    let resultOf: (event: Event) => Result | undefined = () => ({ kind: 'done' })
     try {
       await deliver()
       this.#recordContact()
     } catch (error) {
       const results = error instanceof PartialDeliveryError ? error.results : undefined
+      const isDown =
+        (results === undefined && isOutage(error)) || (!wasHealthy && isAmbiguous(error))
       // A bare 429 or 503 may be about the whole consumer, or about one event.
-      const isRejected = isHoldfastError(error, 'HF_CALL_REJECTED')
-      if (results === undefined && (isOutage(error) || isRejected)) {
+      const isRejected = results === undefined && isHoldfastError(error, 'HF_CALL_REJECTED')
+      if (isAmbiguous(error)) this.#isInDoubt = true
+      if (isDown || isRejected) {
         this.backoff.recordFailure(error)
         this.#outages.recordFailure(this.edge.name, error)
-      } else this.#recordContact()
-      if (results === undefined && isOutage(error)) {
-        if (events[0] !== undefined)
+      } else if (!isAmbiguous(error)) this.#recordContact()
+      if (isDown) {
+        for (const first of events.slice(0, 1))
           this.#reportFailure(
-            events[0],
+            first,
             history.failures,
             this.backoff.remainingMs(),
             formatFailure(error),
           )
         return { done: [], endings: [], isOutage: true }
       }
-      answerOf = ({ id }) => {
-        const answer = results
+      resultOf = ({ id }) => {
+        const result = results
           ? results.get(id)
-          : toAnswer(error, events.length === 1 || isRejected)
-        if (answer?.kind !== 'failed' || !isAmbiguous(answer.error)) return answer
-        if (!isProbed && this.#broker.probe !== undefined) return { ...answer, kind: 'unknown' }
-        return answer.error.code === 'HF_CONNECTION_LOST' ? { ...answer, kind: 'crashed' } : answer
+          : toResult(error, events.length === 1 || isRejected)
+        if (result?.kind !== 'failed' || !isAmbiguous(result.error)) return result
+        if (!isSuspect && this.#broker.probe !== undefined) return { ...result, kind: 'unknown' }
+        return result.error.code === 'HF_CONNECTION_LOST' ? { ...result, kind: 'crashed' } : result
       }
     }
-    return this.#record(events, answerOf, history, clock.monotonicMs() - startedMs)
+    return this.#record(events, resultOf, history, clock.monotonicMs() - startedMs)
+  }
+
+  /** Concurrent requests share a probe. */
+  async #probeHealth(): Promise<boolean> {
+    this.#probe ??= this.#broker.probe?.(this.edge.target).finally(() => (this.#probe = undefined))
+    return this.#probe ?? true
   }
 
   #recordContact(): void {
+    this.#isInDoubt = false
     this.backoff.reset()
     this.#outages.recordSuccess(this.edge.name)
   }
 
   #record<Event extends StoredEvent>(
     events: readonly Event[],
-    answerOf: (event: Event) => Answer | undefined,
+    resultOf: (event: Event) => Result | undefined,
     history: History,
     durationMs: number,
   ): Sent<Event> {
@@ -213,16 +218,16 @@ export class EdgeSender {
     const stoppedKeys = new Set<string>()
     for (const event of events) {
       if (stoppedKeys.has(event.key)) continue
-      const answer = answerOf(event)
-      if (answer?.kind === 'done') {
+      const result = resultOf(event)
+      if (result?.kind === 'done') {
         done.push(event)
         this.#reportDelivered(event, history, durationMs)
         continue
       }
       if (event.key !== '') stoppedKeys.add(event.key)
-      if (answer !== undefined)
+      if (result !== undefined)
         endings.push(
-          this.end(event, answer, { ...history, retriedMs: history.retriedMs + durationMs }),
+          this.end(event, result, { ...history, retriedMs: history.retriedMs + durationMs }),
         )
     }
     adjustBacklog(this.#context.database, this.edge.name, -done.length)
@@ -230,19 +235,19 @@ export class EdgeSender {
   }
 
   /** Applies the rules of the queue to an event that is not done, and reports the result. */
-  end(event: StoredEvent, answer: Exclude<Answer, { kind: 'done' }>, history: History): Ending {
-    const release = { ...this.#decide(event, answer, history), key: `${event.headers.event} retry` }
+  end(event: StoredEvent, result: Exclude<Result, { kind: 'done' }>, history: History): Ending {
+    const release = { ...this.#decide(event, result, history), key: `${event.headers.event} retry` }
     const { status, due, error = '', isFailure = false } = release
     const retryInMs = status === 'parked' || status === 'failed' ? undefined : (due?.inMs ?? 0)
     // A handler that is still running has not failed.
-    if (!isHoldfastError(answer.error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
+    if (!isHoldfastError(result.error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
       this.#reportFailure(event, history.failures + Number(isFailure), retryInMs, error)
     return { event, release }
   }
 
   #decide(
     { headers: { event } }: StoredEvent,
-    { kind, error: cause }: Exclude<Answer, { kind: 'done' }>,
+    { kind, error: cause }: Exclude<Result, { kind: 'done' }>,
     history: History,
   ): Release {
     const { retry = RETRY_DEFAULT, onDeadLetter = 'block' } = this.#subscriptions.get(event) ?? {}
@@ -263,10 +268,10 @@ export class EdgeSender {
       jitter: (1 + this.#context.world.random.float()) / 2,
     }
     const next: Release = isPermanent(cause)
-      ? { status: 'failed', isFailure: true }
-      : afterError(state, cause, kind === 'failed')
+      ? { status: 'failed', error, isFailure: true }
+      : afterError(state, cause, kind === 'failed', error)
     const status = next.status === 'failed' && onDeadLetter === 'block' ? 'parked' : next.status
-    return { ...next, status, error, crashes }
+    return { ...next, status, crashes }
   }
 
   /** The reader of a broker reports the events that were published for it. */
@@ -322,7 +327,7 @@ export class EdgeSender {
 }
 
 /** Interprets the error of a whole request (V2). */
-function toAnswer(error: unknown, isAttributable: boolean): Answer {
+function toResult(error: unknown, isAttributable: boolean): Result {
   if (!isAttributable) return { kind: 'unknown', error }
   if (isHoldfastError(error)) return { kind: isWaiting(error) ? 'later' : 'failed', error }
   const detail = error instanceof Error ? error.name : typeof error

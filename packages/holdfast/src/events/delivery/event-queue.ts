@@ -145,10 +145,8 @@ export class EventQueue {
       bytes: BATCH_BYTES_MAX - event.bytes,
     }
     const mayShare = item.error === null && item.crashes === 0 && !sender.needsOwnRequest(event)
-    const events = [
-      event,
-      ...(mayShare && room.events > 0 ? await takeAlong(database, item, room) : []),
-    ]
+    const others = mayShare && room.events > 0 ? await takeAlong(database, item, room) : []
+    const events = [event, ...keepBatchable(sender, others)]
     const startedMs = world.clock.monotonicMs()
     const sent = await (events.length > 1
       ? sender.sendBatch(events)
@@ -180,6 +178,18 @@ const NOT_STARTED = {
   kind: 'later',
   error: new HoldfastError('HF_OVERLOADED', { detail: 'the consumer has not started the event' }),
 } as const
+
+/** A later event of a key can have a type that needs its own request. It stays blocked, as do those behind it. */
+function keepBatchable<Event extends StoredEvent>(
+  sender: EdgeSender,
+  events: readonly Event[],
+): readonly Event[] {
+  const stoppedKeys = new Set<string>()
+  return events.filter((each) => {
+    if (sender.needsOwnRequest(each)) stoppedKeys.add(each.key)
+    return !stoppedKeys.has(each.key)
+  })
+}
 
 function handBack(event: StoredEvent): Ending {
   return { event, release: { status: 'ready' } }

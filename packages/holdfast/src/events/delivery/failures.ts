@@ -44,6 +44,7 @@ export function isOutage(error: unknown): boolean {
 
 /** The errors that an event can cause as well as an outage. A health probe tells the two apart. */
 export const AMBIGUOUS_CODES: readonly Code[] = [
+  'HF_CALL_FAILED',
   'HF_CALL_TIMEOUT',
   'HF_CONNECTION_LOST',
   'HF_DB_TIMEOUT',

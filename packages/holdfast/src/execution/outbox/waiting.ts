@@ -30,7 +30,9 @@ import {
   type ClaimedItem,
   LEASE_MS,
   type Release,
-  releaseStatement,
+  RELEASE_COLUMNS,
+  RELEASE_SQL,
+  toReleaseRow,
   type WorkTable,
 } from '../work/index.ts'
 import { isListed } from './scan-bounds.ts'
@@ -91,22 +93,22 @@ const lockEdge = (edge: string, mode?: '_shared'): Statement => ({
 
 /**
  * Returns the statements that change one waiting event for each row of `given`. `lookup` selects it, and
- * `change` receives the condition that matches them all.
+ * `change` receives the condition that matches them all, and the expression for the location of one.
  *
  * A join could be planned as a scan of the backlog, and a change by location skips a row that another
  * transaction changes meanwhile. So the first statement locks the rows, and the second has a new snapshot.
  */
 export function withLockedRows(
   { given, lookup, params }: { given: string; lookup: string; params: readonly unknown[] },
-  change: (isSelected: string) => string,
+  change: (isSelected: string, location: string) => string,
   changeParams: readonly unknown[] = [],
 ): Statement[] {
-  const locations = (lock: string): string =>
-    `select (select ctid from hf.waiting_event where ${lookup} ${lock}) from ${given}`
+  const location = (lock = ''): string =>
+    `(select ctid from hf.waiting_event where ${lookup} ${lock})`
   return [
-    { text: `select cardinality(array(${locations('for update')}))`, params, isPlannedOnce: true },
+    { text: `select count(${location('for update')}) from ${given}`, params, isPlannedOnce: true },
     {
-      text: change(`ctid = any(array(${locations('')}))`),
+      text: change(`ctid = any(array(select ${location()} from ${given}))`, location()),
       params: [...params, ...changeParams],
       isPlannedOnce: true,
     },
@@ -151,11 +153,19 @@ function readyAfter(
 }
 
 function releaseAll(edge: string, owner: string, endings: readonly Ending[]): Statement[] {
-  const lease = { name: edge, tenant: '', owner, progress: null }
+  if (endings.length === 0) return []
+  const rows = endings.map(({ event, release }) => ({
+    wanted: inboxId(edge, event.id),
+    ...toReleaseRow(release),
+  }))
+  const given = `json_to_recordset($2::text::json) as given(wanted uuid, ${RELEASE_COLUMNS})`
+  const lookup = `(name, tenant, id) = ($1, '', wanted) and owner = $3`
   const skipped = endings.filter(({ release }) => release.status === 'failed')
   return [
-    ...endings.map(({ event, release }) =>
-      releaseStatement(WAITING_TABLE.table, { ...lease, id: inboxId(edge, event.id) }, release),
+    ...withLockedRows(
+      { given, lookup, params: [edge, JSON.stringify(rows), owner] },
+      (_, location) => `update hf.waiting_event set ${RELEASE_SQL}
+        from (select *, ${location} as location from ${given} offset 0) as ending where ctid = location`,
     ),
     // The `seq` of an outbox row precedes the one that it gets here.
     ...readyAfter(
@@ -273,12 +283,18 @@ const FIND_WAITING = `
       where (select 1 from hf.waiting_event where (name, tenant, id) = ($1, '', row_id)) is not null
         or (select 1 from hf.inbox where id = skip_id) is not null) as ids`
 
-/** Returns the events from a broker that are known already (A4), or whose keys have waiting events. @throws HF_DB_* */
+/**
+ * Returns the events from a broker that are known already (A4), or whose keys have waiting events.
+ * Returns `undefined` if `precondition` selects no row.
+ *
+ * @throws HF_DB_*
+ */
 export async function findWaiting<Event extends StoredEvent>(
   database: Database,
   edge: string,
   events: readonly Event[],
-): Promise<ReadonlySet<Event>> {
+  precondition?: Statement,
+): Promise<ReadonlySet<Event> | undefined> {
   const ids = events.map(({ id }) => id)
   const params = [
     edge,
@@ -288,7 +304,13 @@ export async function findWaiting<Event extends StoredEvent>(
     ids.map((id) => inboxId(`dead:${edge}`, `${id}/skip`)),
   ]
   const statement = { text: FIND_WAITING, params, isPlannedOnce: true }
-  const [found] = (await queryByIndex<{ keys: string[]; ids: string[] }>(database, statement)).rows
+  const [result, checked] = await queryAllByIndex(database, [
+    statement,
+    ...(precondition ? [precondition] : []),
+  ])
+  if (checked?.rows.length === 0) return undefined
+  // The query determines the row type.
+  const found = result?.rows[0] as { keys: string[]; ids: string[] } | undefined
   const [keys, known] = [new Set(found?.keys), new Set(found?.ids)]
   return new Set(events.filter(({ key, id }) => keys.has(key) || known.has(id)))
 }

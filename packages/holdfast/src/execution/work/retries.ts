@@ -30,9 +30,13 @@ const RECHECK_MS_MAX = 300_000
 const OVERRIDE_RECHECK_MS = 30_000
 
 /** Only a failure of the item itself counts as an attempt. */
-export function afterError(state: RetryState, cause: unknown, isFailure: boolean): Release {
+export function afterError(
+  state: RetryState,
+  cause: unknown,
+  isFailure: boolean,
+  error: string = describeError(cause),
+): Release {
   const { retry, failures, jitter } = state
-  const error = describeError(cause)
   if (isFailure && failures + 1 >= retry.maxAttempts) return { status: 'failed', error, isFailure }
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const backoffMs = Math.min(

@@ -1,7 +1,7 @@
 /**
  * Changes the status of an item.
  */
-import { atMs, type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
+import { atMs, type Database, inMs, queryByIndex } from '../../db/index.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
 
@@ -58,45 +58,60 @@ export interface Release {
   readonly key?: string
 }
 
-const DUE_AT = `greatest(${atMs('$7')}, ${inMs('$8')})`
+/** The columns of a `Release` that `toReleaseRow` has converted, for `json_to_record`. */
+export const RELEASE_COLUMNS =
+  'to_status text, at_ms float8, in_ms float8, new_error text, is_failure boolean, used_ms float8, new_crashes int, new_key text'
+
+/** Converts a release to an object with `RELEASE_COLUMNS`. */
+export function toReleaseRow({
+  status,
+  due,
+  error,
+  isFailure,
+  retriedMs,
+  crashes,
+  key,
+}: Release): object {
+  const times = (due !== undefined || status !== 'parked') && {
+    at_ms: due?.atMs ?? 0,
+    in_ms: due?.inMs ?? 0,
+  }
+  return {
+    to_status: status,
+    ...times,
+    new_error: error,
+    is_failure: isFailure === true,
+    used_ms: retriedMs,
+    new_crashes: crashes,
+    new_key: key,
+  }
+}
+
+const DUE_AT = `greatest(${atMs('at_ms')}, ${inMs('in_ms')})`
+
+/**
+ * The assignments that apply `RELEASE_COLUMNS`. An item that is handed over precedes those that were enqueued
+ * while it ran. It has shown nothing about its crashes.
+ */
+export const RELEASE_SQL: string = `error = nullif(coalesce(new_error, error), ''), failures = failures + is_failure::int,
+  ${setStatusSql('to_status', `case when to_status = 'ready' then coalesce(started_at, enqueued_at) else ${DUE_AT} end`)},
+  crashes = coalesce(new_crashes, case when to_status = 'ready' then crashes else 0 end), key = coalesce(new_key, key),
+  retrying_since = coalesce(retrying_since, case when to_status <> 'ready' then now() end),
+  setback_at = case when to_status <> 'ready' then now() else setback_at end,
+  retried_ms = coalesce(used_ms + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)`
 
 /** Gives up a lease. Returns the item's new status, unless the lease was lost. @throws HF_DB_* */
 export async function release(
   database: Pick<Database, 'queryAll'>,
   table: string,
-  lease: Lease,
+  { name, tenant, id, owner, progress }: Lease,
   ending: Release,
 ): Promise<Outcome['status']> {
-  const statement = releaseStatement(table, lease, ending)
-  return (await queryByIndex<Outcome>(database, statement)).rows[0]?.status
-}
-
-/** Returns the statement of `release`. */
-export function releaseStatement(
-  table: string,
-  lease: Omit<Lease, 'bucket'>,
-  ending: Release,
-): Statement {
-  const { name, tenant, id, owner, progress } = lease
-  const {
-    status,
-    due,
-    error = null,
-    isFailure = false,
-    retriedMs = null,
-    crashes = null,
-    key = null,
-  } = ending
-  // An item that is handed over precedes those that were enqueued while it ran. It has shown nothing about its crashes.
   const text = `
-    update hf.${table} set progress = coalesce($5::text::jsonb, progress), error = nullif(coalesce($9, error), ''), failures = failures + $10::int,
-      ${setStatusSql('$6::text', `case when $6 = 'ready' then coalesce(started_at, enqueued_at) when $6 <> 'parked' or $14::boolean then ${DUE_AT} end`)},
-      crashes = coalesce($12::int, case when $6 = 'ready' then crashes else 0 end), key = coalesce($13::text, key),
-      retrying_since = coalesce(retrying_since, case when $6 <> 'ready' then now() end),
-      setback_at = case when $6 <> 'ready' then now() else setback_at end,
-      retried_ms = coalesce($11::float8 + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)
+    update hf.${table} set progress = coalesce($5::text::jsonb, progress), ${RELEASE_SQL}
+    from json_to_record($6::text::json) as ending(${RELEASE_COLUMNS})
     where name = $1 and tenant = $2 and id = $3 and owner = $4 returning status`
-  const outcome = [status, due?.atMs ?? 0, due?.inMs ?? 0, error, Number(isFailure), retriedMs]
-  const params = [name, tenant, id, owner, progress, ...outcome, crashes, key, due !== undefined]
-  return { text, params, isPlannedOnce: true }
+  const params = [name, tenant, id, owner, progress, JSON.stringify(toReleaseRow(ending))]
+  return (await queryByIndex<Outcome>(database, { text, params, isPlannedOnce: true })).rows[0]
+    ?.status
 }

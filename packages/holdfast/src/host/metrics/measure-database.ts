@@ -68,7 +68,7 @@ export async function measureDatabase(
   }
 }
 
-const SCAN = `select seq, headers ->> 'event' as event, greatest(created_at, due_at) as since from hf.outbox where ${isOwnedSql()}`
+const SCAN = `select seq, headers ->> 'event' as event, due_at, greatest(created_at, due_at) as since from hf.outbox where ${isOwnedSql()}`
 
 const scanQueue = (status: string, order = 'wake_at'): string => `
   (select name, headers ->> 'event', ${['parked', 'failed'].includes(status)}, enqueued_at from hf.waiting_event
@@ -85,7 +85,7 @@ const OUTBOX = `
         (${SCAN} and ${IS_RECENT} order by seq limit ${COUNT_MAX})
         union (${SCAN} and ${IS_RECENT} order by seq desc limit ${COUNT_MAX / 10})
         union (${SCAN} and ${IS_DELAYED} and due_at <= statement_timestamp() order by due_at limit ${COUNT_MAX})) as found
-      where since <= statement_timestamp()
+      where due_at is null or due_at <= statement_timestamp()
       union all
       select found.* from (select distinct edge from route) as edges(queue), lateral (${scanQueue('ready', `account, ${RANK_SQL}`)}
         ${['scheduled', 'running', 'blocked', 'parked', 'failed'].map((each) => `union all ${scanQueue(each)}`).join('')}) as found) as pending)

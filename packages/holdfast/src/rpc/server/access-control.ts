@@ -9,7 +9,7 @@
  *   A1. A call is accepted if and only if its caller declares an edge to the operation. The check
  *       reads the route that is then executed, so no encoding of a path can separate the two.
  *   A2. An event is accepted only from its producer, or from the consumer itself, which redelivers
- *       the events that it has parked.
+ *       the events that wait in its own database.
  *   A3. A denied request has no effect, uses no quota or idempotency key, and reveals no stored
  *       response.
  *   A4. A caller that has no edge to the service gets the same response for every path.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Unpacks Debian 13's PgBouncer into a new directory. Debian 12's does not support prepared statements, and conda-forge
-# has none. It needs a newer C library, so it gets its own libraries and loader. The system's packages do not change.
+# Usage: install-trixie.sh DIRECTORY SERVER [LIBRARY...]
+# Unpacks a server from Debian 13 into a new directory, with its own libraries and loader. The system's packages do not change.
 set -euo pipefail
 mkdir -p "$1"/{bin,apt/partial}
 cd "$1/apt"
@@ -11,14 +11,14 @@ echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror tri
 apt=(apt-get -qq -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=-
   -o Dir::State::Lists="$PWD" -o Dir::State::status=/dev/null -o Dir::Cache="$PWD")
 "${apt[@]}" update
-"${apt[@]}" download pgbouncer libc6 libcares2 libevent-2.1-7t64 libssl3t64
+"${apt[@]}" download libc6 "${@:2}"
 for package in *.deb; do dpkg-deb --extract "$package" ..; done
 cd ..
 rm -r apt
 
 loader=$(echo "$PWD"/usr/lib/*/ld-linux*)
-cat >bin/pgbouncer-trixie <<SCRIPT
+cat >"bin/$2-trixie" <<SCRIPT
 #!/bin/sh
-exec '$loader' --library-path '${loader%/*}' '$PWD/usr/sbin/pgbouncer' "\$@"
+exec '$loader' --library-path '${loader%/*}' '$PWD/usr/sbin/$2' "\$@"
 SCRIPT
-chmod 755 bin/pgbouncer-trixie
+chmod 755 "bin/$2-trixie"

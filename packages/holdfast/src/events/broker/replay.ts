@@ -1,0 +1,77 @@
+/**
+ * Runs events from a broker's history through a subscription again.
+ *
+ * A replayed event keeps its ID, so the keys of its calls stay the same. Its inbox row is deleted instead.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
+import { type Database, IS_MOVING_SQL, type Statement } from '../../db/index.ts'
+import { inboxId } from '../../execution/index.ts'
+import { enqueueReceived, type StoredEvent } from '../../execution/outbox/index.ts'
+import type { Subscription } from '../../model/index.ts'
+import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
+import { decodeMessage } from './broker-reader.ts'
+import type { BrokerMessage } from './queues.ts'
+
+/** An event, and the IDs under which its subscription has consumed it. */
+export interface ReplayedEvent {
+  readonly event: StoredEvent
+  readonly ids: readonly string[]
+}
+
+/** Returns the events of a subscription in these messages, except those in `seen`, to which it adds them. */
+export async function selectReplayed(
+  {
+    edge,
+    subscription,
+    seen,
+    wallMs,
+  }: { edge: string; subscription: Subscription; seen: Set<string>; wallMs: number },
+  messages: readonly Omit<BrokerMessage, 'id'>[],
+): Promise<readonly ReplayedEvent[]> {
+  const declared = subscription.event
+  const replayed: ReplayedEvent[] = []
+  // The reader has reported the messages that cannot be decoded.
+  for (const { envelope, ...event } of messages.flatMap((each) =>
+    decodeMessage(edge, each, wallMs, () => {}),
+  )) {
+    if (envelope.event !== `${declared.contract}.${declared.name}`) continue
+    const decoded = isTopicEnvelope(envelope, declared)
+      ? await decodeTopicEnvelope(envelope, declared).catch(() => undefined)
+      : undefined
+    const { id } = decoded?.envelope ?? envelope
+    if (seen.has(id)) continue
+    seen.add(id)
+    const headers = { ...event.headers, since: formatTimestamp(wallMs) }
+    replayed.push({ event: { ...event, headers, ageMs: 0 }, ids: [event.id, id] })
+  }
+  return replayed
+}
+
+/** Puts events on the queue of the first database, after `audit`. @throws HF_DB_*, HF_USAGE during a shard move */
+export async function replay(
+  databases: readonly Database[],
+  edge: string,
+  events: readonly ReplayedEvent[],
+  audit: Statement,
+): Promise<void> {
+  const [first] = databases
+  if (first === undefined || events.length === 0) return
+  const rowIds = events.flatMap(({ ids }) => ids.map((id) => inboxId(`event:${edge}`, id)))
+  for (const database of databases) {
+    await database.transaction({ timeoutMs: 60_000 }, async (tx) => {
+      if ((await tx.query(`select where ${IS_MOVING_SQL}`)).rows.length > 0)
+        throw new HoldfastError('HF_USAGE', {
+          detail: 'events cannot be replayed during a shard move',
+        })
+      await tx.query('delete from hf.inbox where id = any($1::uuid[])', [rowIds])
+      if (database === first) tx.beforeCommit(audit)
+    })
+  }
+  await enqueueReceived(
+    first,
+    edge,
+    events.map(({ event }) => event),
+    [],
+  )
+}

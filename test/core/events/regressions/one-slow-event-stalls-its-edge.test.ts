@@ -1,0 +1,27 @@
+/**
+ * Behind one handler that took 6 seconds, no event with another key started, although seven slots were free.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { EventRig, TRANSPORTS } from '../../../conformance/work-queue/event-rig.ts'
+import { range } from '../../../conformance/work-queue/rig.ts'
+import { postgres } from '../../../support/databases.ts'
+
+for (const transport of TRANSPORTS)
+  test(`events with other keys pass a slow one through ${transport}, and its own key waits`, async () => {
+    const slow = Promise.withResolvers<void>()
+    await using rig = await EventRig.open(postgres, transport, {
+      concurrency: 8,
+      run: (label) => (label === 'slow.1' ? slow.promise : undefined),
+    })
+    const others = range(20).map(String)
+    await rig.emit('slow.1')
+    rig.assertStarted('slow.1')
+    await rig.emit(['slow.2', ...others].join(' '))
+    await rig.time.advance(100, 12)
+    assert.deepEqual(rig.takeStarted().toSorted(), others.toSorted())
+    slow.resolve()
+    await rig.time.settle()
+    await rig.time.advance(500, 4)
+    rig.assertStarted('slow.2')
+  })
