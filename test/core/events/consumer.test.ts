@@ -406,7 +406,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), 1)
     })
 
-    test('C2: a duplicate that arrives while the first delivery runs waits for it and has no effect', async () => {
+    test('C2: a duplicate that reaches another instance while the first delivery runs waits for it and has no effect', async () => {
       const started = Promise.withResolvers<void>()
       const mayEnd = Promise.withResolvers<void>()
       let runs = 0
@@ -418,7 +418,7 @@ for (const engine of engines) {
 
       const first = post(serviceContext, placed)
       await started.promise
-      const second = post(serviceContext, placed)
+      const second = post({ ...serviceContext }, placed)
       while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
       mayEnd.resolve()
       const responses = await Promise.all([first, second])
@@ -446,7 +446,8 @@ for (const engine of engines) {
 
       const first = receive(serviceContext, batchOf(['a']))
       await written.promise
-      const second = receive(serviceContext, batchOf(['a', 'a']))
+      // Another context stands for another instance.
+      const second = receive({ ...serviceContext }, batchOf(['a', 'a']))
       while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
       mayEnd.resolve()
       const responses = await Promise.all([first, second])

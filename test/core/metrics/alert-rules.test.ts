@@ -222,6 +222,10 @@ function toSeries(objective: Objective, counts: readonly ReturnType<Scenario['at
       selector: select('databaseUp', { system: 'notebook', service: 'notes' }),
       values: isUp,
     })
+    series.push({
+      selector: select('databaseUp', { system: 'notebook', service: 'archive' }),
+      values: counts.map(() => 1),
+    })
   }
   return ['a', 'b'].flatMap((instance) =>
     series.map(({ selector, values }) => ({

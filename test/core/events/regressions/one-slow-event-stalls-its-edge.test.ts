@@ -25,3 +25,19 @@ for (const transport of TRANSPORTS)
     await rig.time.advance(500, 4)
     rig.assertStarted('slow.2')
   })
+
+for (const transport of TRANSPORTS)
+  test(`the retries of slow events through ${transport} take no slots from other events`, async () => {
+    const slow = Promise.withResolvers<void>()
+    await using rig = await EventRig.open(postgres, transport, {
+      concurrency: 4,
+      run: (label) => (label.startsWith('slow') ? slow.promise : undefined),
+    })
+    await rig.emit('slow1 slow2 slow3')
+    await rig.time.advance(250, 12)
+    assert.deepEqual(rig.takeStarted().toSorted(), ['slow1', 'slow2', 'slow3'])
+    await rig.emit('quick')
+    await rig.time.advance(100, 5)
+    rig.assertStarted('quick')
+    slow.resolve()
+  })

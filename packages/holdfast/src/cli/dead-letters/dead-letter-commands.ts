@@ -34,6 +34,16 @@ export function addDeadLetterCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (id, folder, options) => (await deadLetters()).runShow(id, folder, options))
+  addChangeCommands(parent)
+  parent
+    .command('history')
+    .description('list past redrives and skips, with their author and reason')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await deadLetters()).runHistory(folder, options))
+}
+
+function addChangeCommands(parent: Command): void {
   parent
     .command('redrive')
     .description(
@@ -86,10 +96,4 @@ export function addDeadLetterCommands(parent: Command): void {
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
     .action(async (edge, folder, options) => (await deadLetters()).runPurge(edge, folder, options))
-  parent
-    .command('history')
-    .description('list past redrives and skips, with their author and reason')
-    .argument(...FOLDER_ARGUMENT)
-    .option(...JSON_OPTION)
-    .action(async (folder, options) => (await deadLetters()).runHistory(folder, options))
 }

@@ -31,6 +31,12 @@ interface Options extends AuthorOptions {
 
 type Topic = ReturnType<typeof listTopics>[number]
 
+interface Source {
+  readonly subscription: Subscription
+  readonly topic: Topic
+  readonly address: KafkaAddress
+}
+
 /** Counts the events in the range, and with `yes` puts them on the work queue. */
 export async function runReplay(
   name: string,
@@ -41,69 +47,26 @@ export async function runReplay(
   const system = await loadSystem(folder)
   const service = selectService(system, name).only
   assert(service !== undefined, 'a name selects a service')
-  const { subscription, topic: declared, address } = findSource(system, service, event)
+  const source = findSource(system, service, event)
   const [fromMs, toMs] = [parseTime('--from', options.from), parseTime('--to', options.to)]
   if (toMs <= fromMs) throw new HoldfastError('HF_USAGE', { detail: '--to must be after --from' })
-  const readHistory = await loadKafkaHistory()
-  const settings = {
-    world: { timers: nodeTimers, random: nodeRandom },
-    address,
-    connection: {},
-    clientId: 'holdfast-replay',
-  }
   const operator = { ...authorOf(options), entryId: uuid(nodeRandom, nodeClock.wallMs()) }
   const action = `replay from ${formatTimestamp(fromMs)} to ${formatTimestamp(toMs)}`
+  const entry = { kind: 'subscription', name: `${name}<${event}`, action } as const
   const result = await withShardDatabases(
     system,
     service,
     async (shards) => {
       const databases = shards.map(({ database }) => database)
       assert(databases[0] !== undefined, 'a service has a database')
-      const { topic, positions } = await readPositions(databases[0], declared)
-      const scan = async (
-        onEvents: (events: readonly ReplayedEvent[]) => Promise<void>,
-      ): Promise<{ events: number; isComplete: boolean }> => {
-        const selection = {
-          edge: topic.edge,
-          subscription,
-          seen: new Set<string>(),
-          wallMs: nodeClock.wallMs(),
-        }
-        const request = {
-          topic,
-          consumer: name,
-          positions,
-          fromMs,
-          toMs,
-          time: formatTimestamp(selection.wallMs),
-        }
-        const isComplete = await readHistory(settings, request, async (messages) => {
-          const events = await selectReplayed(selection, messages)
-          const max = subscription.event.backlog.eventsMax
-          if (selection.seen.size > max)
-            throw new HoldfastError('HF_USAGE', {
-              detail: `the range has more than ${max} events, which is the limit of the backlog`,
-              fix: 'Replay it in shorter ranges.',
-            })
-          await onEvents(events)
-        })
-        return { events: selection.seen.size, isComplete }
-      }
-      const counted = await scan(async () => {})
+      const stored = await readPositions(databases[0], source.topic)
+      const range = { ...stored, consumer: name, fromMs, toMs }
+      const counted = await scan(source, range, async () => {})
       if (options.yes !== true) return counted
-      return scan((events) =>
-        replay(
-          databases,
-          topic.edge,
-          events,
-          auditStatement(operator, {
-            kind: 'subscription',
-            name: `${name}<${event}`,
-            action,
-            count: events.length,
-          }),
-        ),
-      )
+      return scan(source, range, (events) => {
+        const audit = auditStatement(operator, { ...entry, count: events.length })
+        return replay(databases, stored.topic.edge, events, audit)
+      })
     },
     { checksVersion: true },
   )
@@ -117,12 +80,33 @@ export async function runReplay(
   )
 }
 
+/** Passes the events of a range to `onEvents`, a page at a time. */
+async function scan(
+  { subscription, address }: Source,
+  range: { topic: Topic; positions: Position[]; consumer: string; fromMs: number; toMs: number },
+  onEvents: (events: readonly ReplayedEvent[]) => Promise<void>,
+): Promise<{ events: number; isComplete: boolean }> {
+  const readHistory = await loadKafkaHistory()
+  const world = { timers: nodeTimers, random: nodeRandom }
+  const settings = { world, address, connection: {}, clientId: 'holdfast-replay' }
+  const wallMs = nodeClock.wallMs()
+  const selection = { edge: range.topic.edge, subscription, seen: new Set<string>(), wallMs }
+  const request = { ...range, time: formatTimestamp(wallMs) }
+  const isComplete = await readHistory(settings, request, async (messages) => {
+    const events = await selectReplayed(selection, messages)
+    const max = subscription.event.backlog.eventsMax
+    if (selection.seen.size > max)
+      throw new HoldfastError('HF_USAGE', {
+        detail: `the range has more than ${max} events, which is the limit of the backlog`,
+        fix: 'Replay it in shorter ranges.',
+      })
+    await onEvents(events)
+  })
+  return { events: selection.seen.size, isComplete }
+}
+
 /** @throws HF_USAGE, which says why the subscription has no history. */
-function findSource(
-  system: System,
-  service: Service,
-  event: string,
-): { subscription: Subscription; topic: Topic; address: KafkaAddress } {
+function findSource(system: System, service: Service, event: string): Source {
   const names = service.subscriptions.map((each) => `${each.event.contract}.${each.event.name}`)
   const subscription = service.subscriptions[names.indexOf(event)]
   if (subscription === undefined)

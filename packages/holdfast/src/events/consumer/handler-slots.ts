@@ -6,6 +6,7 @@
  *   L2. A free slot goes to the account that holds the fewest, and then to the longest waiter.
  *   L3. A wait that is too long fails with status 503, which uses no attempt.
  *   L4. One account cannot take the last quarter of the slots, unless there is only one.
+ *   L5. An event holds one slot. A second delivery waits for the first without a slot or a connection.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Timers } from '../../base/world/index.ts'
@@ -24,6 +25,7 @@ export class HandlerSlots {
   readonly #timers: Timers
   readonly #heldByAccount = new Map<string | undefined, number>()
   readonly #waiters = new Set<Waiter>()
+  readonly #runningById = new Map<string, Promise<unknown>>()
   #held = 0
 
   constructor(concurrency: number, timers: Timers) {
@@ -50,6 +52,20 @@ export class HandlerSlots {
       this.#count(account, -1)
       this.#chooseWaiter()?.admit()
     }
+  }
+
+  /** Records that the events with these IDs are running until `work` settles, and returns it. */
+  track<T>(ids: readonly string[], work: Promise<T>): Promise<T> {
+    const forget = (): void => ids.forEach((id) => this.#runningById.delete(id))
+    const ended = work.then(forget, forget)
+    for (const id of ids) this.#runningById.set(id, ended)
+    return work
+  }
+
+  /** Returns a promise for the end of those events that are running, if there are any (L5). */
+  findRunning(ids: readonly string[]): Promise<unknown> | undefined {
+    const running = ids.flatMap((id) => this.#runningById.get(id) ?? [])
+    return running.length === 0 ? undefined : Promise.all(running)
   }
 
   #wait(account: string | undefined, waitMsMax: number, toError?: () => Error): Promise<void> {

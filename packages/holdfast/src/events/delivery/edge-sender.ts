@@ -69,6 +69,8 @@ export interface Sent<Event> {
 /** `unknown` is an error that may be another event's, or that of an outage. */
 type Result = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly error: unknown }
 
+const allDone = (): Result => ({ kind: 'done' })
+
 /** Sends the events of one edge through one broker. */
 export class EdgeSender {
   readonly edge: EventEdge
@@ -158,7 +160,7 @@ export class EdgeSender {
     const isSuspect =
       history.crashes > 0 || AMBIGUOUS_CODES.some((code) => history.error?.startsWith(code))
     const wasHealthy = !(isSuspect || this.#isInDoubt) || (await this.#probeHealth())
-    let resultOf: (event: Event) => Result | undefined = () => ({ kind: 'done' })
+    let resultOf: (event: Event) => Result | undefined = allDone
     try {
       await deliver()
       this.#recordContact()

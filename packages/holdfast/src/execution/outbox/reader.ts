@@ -13,6 +13,7 @@
  *       the new primary may reuse the `seq` of an in-flight message for a different one.
  *   Q6. A shard returns no row of a bucket that it does not own.
  */
+import { assert } from '../../base/errors/index.ts'
 import {
   type Database,
   isOwnedSql,
@@ -60,8 +61,9 @@ export async function findDueEdges(
   const [due] = await queryWithRelaySettings(database, [
     { text: SELECT_DUE_EDGES, params, isPlannedOnce: true },
   ])
+  assert(due !== undefined, 'each statement has a result')
   // The query determines the row type.
-  const { server, edges } = due?.rows[0] as { server: string; edges: string[] }
+  const { server, edges } = due.rows[0] as { server: string; edges: string[] }
   return new Set(isValid?.(server) === false ? candidates.map(({ edge }) => edge) : edges)
 }
 

@@ -54,8 +54,6 @@ export function copiedTablesOf(
 
 /** Builds the statements that take the events of sealed buckets out of the outbox. */
 export function holdEvents(buckets: readonly number[]): readonly Statement[] {
-  const hold = (table: string): string =>
-    `with taken as (delete from ${table} where ${IN_BUCKETS} returning *) insert into ${HOLDING_TABLES[table]} select * from taken`
   // A relay that is moving rows to the queue has committed once those of the outbox are taken.
   const texts = [
     hold('hf.outbox'),
@@ -68,6 +66,9 @@ export function holdEvents(buckets: readonly number[]): readonly Statement[] {
     ...readyFirstEvents(HELD_KEYS, [buckets]),
   ]
 }
+
+const hold = (table: string): string =>
+  `with taken as (delete from ${table} where ${IN_BUCKETS} returning *) insert into ${HOLDING_TABLES[table]} select * from taken`
 
 const lockEdgesIn = (table: string): string =>
   lockEdgesSql(`select name from ${table} where ${IN_BUCKETS}`)
