@@ -76,6 +76,12 @@ testOnEachEngine(
       'hf.restore',
       'hf.shard_bucket',
       'hf.subscription',
+      'hf.waiting_event',
+      'hf.waiting_event_account_turn',
+      'hf.waiting_event_breaker',
+      'hf.waiting_event_key_turn',
+      'hf.waiting_event_rate',
+      'hf.waiting_event_start',
       'public.orders',
     ])
   },

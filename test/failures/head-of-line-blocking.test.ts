@@ -3,11 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
 import { z } from 'zod'
 import { runScript } from '../support/scripted-simulation.ts'
-import { ordersTables } from './support/shop.ts'
+import { ordersTables, sleep } from './support/shop.ts'
 
 const CONCURRENCY = 8
 const Message = z.object({ id: z.string(), workMs: z.number() })

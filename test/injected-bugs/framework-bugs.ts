@@ -40,7 +40,7 @@ export const frameworkBugs: readonly Bug[] = [
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
     file: 'packages/holdfast/src/events/consumer/consumer.ts',
-    original: 'return consume(route(delivery, first), receivedEvents)',
+    original: 'return slots.track(ids, consume(route(delivery, first), receivedEvents))',
     replacement: `void consume(route(delivery, first), receivedEvents).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,
   }),

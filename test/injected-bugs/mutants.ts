@@ -151,7 +151,7 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/events/consumer/consumer.ts',
-        original: 'return consume(route(delivery, first), receivedEvents)',
+        original: 'return slots.track(ids, consume(route(delivery, first), receivedEvents))',
         replacement: `void consume(route(delivery, first), receivedEvents).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,
       },

@@ -14,28 +14,23 @@ import {
   withPrepare,
 } from 'holdfast'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost, nodeWorld } from '../../../packages/holdfast/src/adapters/index.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import {
+  type BrokerFactory,
   createQueuedBroker,
-  type PulledQueues,
-  type ReceivedMessage,
 } from '../../../packages/holdfast/src/events/index.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
 import { appendStatement } from '../../../packages/holdfast/src/host/overrides/store.ts'
 import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/subscription.ts'
 import type { OverrideLimits } from '../../../packages/holdfast/src/policy/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { MemoryBroker } from '../../support/memory-queues.ts'
 import type { User } from './driver.ts'
+import type { Transport } from './event-transports.ts'
 import { HOUR, SECOND } from './rig.ts'
 import { type VirtualProcess, VirtualTime } from './virtual-time.ts'
 
-/** NATS, Redis and Kafka all use the sender and the reader that `broker` uses. */
-export const TRANSPORTS = ['http', 'broker'] as const
-
-type Transport = (typeof TRANSPORTS)[number]
 type Side = 'shop' | 'mail'
 
 /** The declaration of the subscription. */
@@ -96,7 +91,8 @@ export class EventRig implements AsyncDisposable {
   readonly #started: string[] = []
   readonly #instances = new Map<Side, Instance>()
   readonly #pools: Readonly<Record<Side, FreshDatabase>>
-  readonly #broker: MemoryBroker | undefined
+  readonly #connect: ReturnType<NonNullable<Transport['createBroker']>> | undefined
+  readonly #transport: Transport
   readonly #handling: Handling
 
   private constructor(
@@ -105,11 +101,12 @@ export class EventRig implements AsyncDisposable {
     handling: Handling,
   ) {
     this.#pools = pools
+    this.#transport = transport
     this.#handling = handling
     this.time = new VirtualTime(pools.shop, pools.mail)
-    const own = this.time.createProcess(transport === 'http' ? pools.shop : pools.mail)
+    this.#connect = transport.createBroker?.(this.time)
+    const own = this.time.createProcess(this.#connect ? pools.mail : pools.shop)
     this.db = openDatabase(own.connections, own.world)
-    this.#broker = transport === 'http' ? undefined : new MemoryBroker(own.world)
   }
 
   static async open(
@@ -131,7 +128,13 @@ export class EventRig implements AsyncDisposable {
     for (const side of sides) {
       const process = this.time.createProcess(this.#pools[side])
       const ended = new AbortController()
-      const queues = this.#connect(ended.signal)
+      const connect = this.#connect
+      const world = nodeWorld(process.world.network)
+      const real = { world, database: openDatabase(this.#pools[side], world) }
+      const broker: BrokerFactory = (context) => {
+        const client = { context, realContext: { ...context, ...real }, ended: ended.signal }
+        return createQueuedBroker(context, connect?.(client) ?? assert.fail())
+      }
       const host = assembleHost({
         service: services[side],
         system: system('store', { services: Object.values(services) }),
@@ -140,7 +143,7 @@ export class EventRig implements AsyncDisposable {
         migrations: [],
         resolve: (target) => `http://${target}:1`,
         onTelemetry() {},
-        broker: queues && ((context) => createQueuedBroker(context, queues)),
+        broker: connect && Object.assign(broker, { isKafka: this.#transport.name === 'Kafka' }),
       })
       const lost = Promise.withResolvers<never>()
       lost.promise.catch(() => {})
@@ -250,6 +253,7 @@ export class EventRig implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.kill('shop', 'mail')
+    await this.time.settle()
     for (const pool of Object.values(this.#pools)) await pool[Symbol.asyncDispose]()
   }
 
@@ -277,30 +281,5 @@ export class EventRig implements AsyncDisposable {
             ),
       ],
     })
-  }
-
-  /** When the process has `ended`, the broker delivers its unacknowledged messages again. */
-  #connect(ended: AbortSignal): PulledQueues | undefined {
-    const queues = this.#broker?.queues()
-    if (queues === undefined) return undefined
-    const taken = new Set<ReceivedMessage>()
-    ended.addEventListener('abort', () => {
-      for (const each of taken) each.nack(0)
-      taken.clear()
-    })
-    return {
-      ...queues,
-      async take(queue, waitMs, signal) {
-        const message = await queues.take(queue, waitMs, AbortSignal.any([signal, ended]))
-        if (ended.aborted) return new Promise(() => {})
-        if (message === undefined) return undefined
-        taken.add(message)
-        return {
-          ...message,
-          ack: async () => void (taken.delete(message) && (await message.ack())),
-          nack: (delayMs) => void (taken.delete(message) && message.nack(delayMs)),
-        }
-      },
-    }
   }
 }

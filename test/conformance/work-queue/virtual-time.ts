@@ -80,7 +80,7 @@ export class VirtualTime {
         exclusive: false,
         acquire: async () => {
           if (process.outage !== undefined) throw process.outage
-          return this.#wrap(await this.#track(pool.acquire(60_000)))
+          return this.#wrap(await this.track(pool.acquire(60_000)))
         },
         listen: (_, run) => register(this.#listeners, { process, run }),
         close: async () => {},
@@ -138,7 +138,8 @@ export class VirtualTime {
     }
   }
 
-  #track<T>(work: Promise<T>): Promise<T> {
+  /** Makes `settle` wait for work that runs in real time. */
+  track<T>(work: Promise<T>): Promise<T> {
     this.roundTrips += 1
     this.#pending.add(work)
     return work.finally(() => this.#pending.delete(work))
@@ -147,13 +148,13 @@ export class VirtualTime {
   #wrap(connection: Connection): Connection {
     const runPipelined = connection.runPipelined?.bind(connection)
     return {
-      query: (text, ...rest) => this.#track(connection.query(rewrite(text), ...rest)),
-      script: (text) => this.#track(connection.script(rewrite(text))),
+      query: (text, ...rest) => this.track(connection.query(rewrite(text), ...rest)),
+      script: (text) => this.track(connection.script(rewrite(text))),
       runPipelined:
         runPipelined &&
         ((statements, results) => {
           const rewritten = statements.map((each) => ({ ...each, text: rewrite(each.text) }))
-          return this.#track(runPipelined(rewritten, results))
+          return this.track(runPipelined(rewritten, results))
         }),
       release: (options) => connection.release(options),
     }

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EventRig, TRANSPORTS } from '../../../conformance/work-queue/event-rig.ts'
+import { EventRig } from '../../../conformance/work-queue/event-rig.ts'
+import { TRANSPORTS } from '../../../conformance/work-queue/event-transports.ts'
 import { range, tenant, WorkRig } from '../../../conformance/work-queue/rig.ts'
 import { jobDriver } from '../../../features/jobs/driver.ts'
 import { postgres } from '../../../support/databases.ts'
@@ -25,7 +26,7 @@ async function assertShortWait(rig: EventRig | WorkRig): Promise<void> {
 }
 
 for (const transport of TRANSPORTS)
-  test(`a tenant's event through ${transport} waits for little of another tenant's backlog`, async () => {
+  test(`a tenant's event through ${transport.name} waits for little of another tenant's backlog`, async () => {
     await using rig: EventRig = await EventRig.open(postgres, transport, {
       run: () => rig.time.sleep(WORK_MS),
     })

@@ -3,12 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EventRig, TRANSPORTS } from '../../../conformance/work-queue/event-rig.ts'
+import { EventRig } from '../../../conformance/work-queue/event-rig.ts'
+import { TRANSPORTS } from '../../../conformance/work-queue/event-transports.ts'
 import { range } from '../../../conformance/work-queue/rig.ts'
 import { postgres } from '../../../support/databases.ts'
 
 for (const transport of TRANSPORTS)
-  test(`events with other keys pass a slow one through ${transport}, and its own key waits`, async () => {
+  test(`events with other keys pass a slow one through ${transport.name}, and its own key waits`, async () => {
     const slow = Promise.withResolvers<void>()
     await using rig = await EventRig.open(postgres, transport, {
       concurrency: 8,
@@ -27,7 +28,7 @@ for (const transport of TRANSPORTS)
   })
 
 for (const transport of TRANSPORTS)
-  test(`the retries of slow events through ${transport} take no slots from other events`, async () => {
+  test(`the retries of slow events through ${transport.name} take no slots from other events`, async () => {
     const slow = Promise.withResolvers<void>()
     await using rig = await EventRig.open(postgres, transport, {
       concurrency: 4,

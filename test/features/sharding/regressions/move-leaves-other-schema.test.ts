@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { globSync, readFileSync } from 'node:fs'
 import { FEATURES } from 'holdfast/internal'
+import { CORE_MIGRATIONS } from '../../../../packages/holdfast/src/db/schema.ts'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { FRAMEWORK_TABLES } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { engines } from '../../../support/databases.ts'
@@ -22,6 +23,7 @@ test('every table of Holdfast is classified', () => {
   // The work queue computes the names of its tables.
   const created = [
     ...sources,
+    ...CORE_MIGRATIONS.map(({ sql }) => sql),
     ...FEATURES.flatMap(({ migrations }) => migrations.map(({ sql }) => sql)),
   ]
     .join()
