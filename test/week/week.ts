@@ -122,6 +122,8 @@ export class Week {
       this.#deployment.deploy(instance),
       sleep(durationsMs.slowCall).then(() => (vendor.state = 'up')),
     ])
+    // A prepare phase that has timed out can end with its process, and never returns.
+    vendor.waiting.clear()
   }
 
   /** Lets functions succeed while they cannot commit. */

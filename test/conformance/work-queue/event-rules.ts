@@ -160,6 +160,15 @@ function failures(open: Open): void {
       await rig.assertEvent('b', 'absent')
     })
 
+  test('an operator sees why a statement has failed', async () => {
+    const detail = 'relation "lines" does not exist (42P01)'
+    await using rig = await open({
+      run: failing(new HoldfastError('HF_DB_STATEMENT_FAILED', { detail })),
+    })
+    await rig.emit('a')
+    assert.match((await rig.read('a')).error, /relation "lines" does not exist/)
+  })
+
   test('a timeout fails the attempt of that event only', async () => {
     await using rig = await open({ retry: ['1h'] })
     await rig.emit('slow next')

@@ -167,6 +167,27 @@ describe('holdfast dead-letters', () => {
     assert.equal((await remainingRows()).length, 4)
   })
 
+  test('skip needs an edge if the event has failed for several subscribers', async () => {
+    await orders().query(
+      `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, error)
+       select 'orders>other', tenant, id, event_id, ordering_key, payload, headers, status, error from hf.waiting_event where event_id = 'id-1'`,
+    )
+    const skip = ['skip', 'id-1', '--reason', 'stale', '--yes']
+
+    assert.notEqual((await holdfast(...skip)).code, 0)
+    assert.equal((await remainingRows()).length, 6)
+    assert.match((await holdfast(...skip, '--edge', EDGE)).out, /\n1 skipped\n$/)
+  })
+
+  test('--code also matches the code of the cause, and an HTTP status is not masked', async () => {
+    const error = 'HF_HANDLER_FAILED: HF_CALL_FAILED: attempt 3 responded with status 422'
+    await orders().query(`update hf.waiting_event set error = $1 where event_id = 'id-4'`, [error])
+
+    const { out } = await holdfast('list', '--code', 'HF_CALL_FAILED')
+
+    assert.match(out, /attempt … responded with status 422\n[^]*\n1 dead letter\./)
+  })
+
   test('list names the tenants, and redrive can select one', async () => {
     await orders().query(
       `update hf.waiting_event set headers = headers || jsonb_build_object('account', 'tenant-' || ordering_key)`,

@@ -259,7 +259,10 @@ test('a delayed event that is due but cannot be delivered is reported', async ()
     allow: { errors: [{ operation: 'mailer<reminders.due', error: /no address/ }] },
   })
 
-  assert.match(violations[0]?.detail ?? '', /reminders>mailer: 1 events undelivered/)
+  assert.match(
+    violations[0]?.detail ?? '',
+    /reminders>mailer: 1 events dead-lettered after 45 attempts/,
+  )
 })
 
 test('work that sets timers forever ends the run with a report', async () => {

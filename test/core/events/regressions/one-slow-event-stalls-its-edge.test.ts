@@ -42,3 +42,15 @@ for (const transport of TRANSPORTS)
     rig.assertStarted('quick')
     slow.resolve()
   })
+
+for (const transport of TRANSPORTS)
+  test(`through ${transport.name}, only the first timeout of a handler uses no attempt`, async () => {
+    await using rig = await EventRig.open(postgres, transport, {
+      retry: ['1s'],
+      run: () => new Promise(() => {}),
+    })
+    await rig.emit('a')
+    await rig.time.advance(1_000, 70)
+    await rig.assertEvent('a', 'parked', { failures: 2 })
+    rig.assertStarted('a a a')
+  })

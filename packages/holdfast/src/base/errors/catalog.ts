@@ -257,8 +257,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_DB_TIMEOUT: {
     effect: 'none',
     status: 504,
-    title: 'a database statement timed out',
-    fix: 'Speed up the statement or increase the deadline.',
+    title: 'a statement or a transaction timed out',
+    fix: 'Speed up the statement or the handler, or increase the deadline. An event has 10 seconds, so enqueue a job for longer work.',
   },
   HF_DB_LOCK_TIMEOUT: {
     effect: 'none',

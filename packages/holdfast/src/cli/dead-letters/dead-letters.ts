@@ -122,6 +122,12 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
   const isConfirmed = options.yes === true
   const filter = { ...createFilter(system, options), id }
   const letters = flatten(await runOnEachService(system, 'deadLetters.show', filter))
+  const edges = [...new Set(letters.map(({ edge }) => `'${edge}'`))]
+  if (edges.length > 1)
+    throw new HoldfastError('HF_USAGE', {
+      detail: `the event has failed for several subscribers: ${edges.join(', ')}`,
+      fix: 'Choose one with --edge.',
+    })
   const counts = isConfirmed
     ? flatten(
         await runOnEachService(system, 'deadLetters.skip', { ...filter, ...authorOf(options) }),

@@ -10,7 +10,7 @@
 import { catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
-import { describeError } from '../../execution/background/index.ts'
+import { describeError, toStoredText } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { isThirdParty } from '../../model/index.ts'
 import { isOverridden } from '../../policy/index.ts'
@@ -105,7 +105,7 @@ export class DeliveryResults {
     if (state === 'running') return { id, result: 'later', ...STILL_RUNNING }
     if (typeof state === 'string') return { id, result: 'done' }
     const { error, traceId } = state
-    const { code, cause, retryAfterMs } = error
+    const { code, retryAfterMs } = error
     const { system, service } = this.#serviceContext
     const source = edge.slice(0, edge.indexOf('>'))
     // The messages of another program's topic are sent by this service.
@@ -113,8 +113,7 @@ export class DeliveryResults {
       ({ event }) => event.topic && `${event.contract}.${event.name}` === sent.event,
     )
     const isTrusted = isTopic || !isThirdParty(system, source)
-    const isOwn = code === 'HF_HANDLER_FAILED' && cause !== undefined && isTrusted
-    const reason = isOwn ? describeError(cause) : kindOf(error)
+    const reason = (isTrusted ? describeCause(error) : undefined) ?? kindOf(error)
     const detail = isOperatorOnly(code)
       ? `${reason === undefined ? '' : `${reason}; `}see the service log for details, under trace ${traceId}`
       : error.detail
@@ -158,6 +157,12 @@ function report(serviceContext: ServiceContext, thrown: unknown, context: ErrorC
 function toResponse({ error, traceId }: Failure, results?: readonly WireResult[]): WireResponse {
   const { status, headers, body } = problemReply(error, traceId, { kind: kindOf(error), results })
   return { status, headers, body }
+}
+
+/** Returns the redacted message of the handler's exception or of its failed statement. */
+function describeCause({ code, cause, detail }: HoldfastError): string | undefined {
+  if (code === 'HF_DB_STATEMENT_FAILED') return toStoredText(detail)
+  return code === 'HF_HANDLER_FAILED' && cause !== undefined ? describeError(cause) : undefined
 }
 
 /** Returns the class name of the thrown error, or the SQLSTATE, so that an operator can tell causes apart. */

@@ -45,7 +45,7 @@ export interface DeadLetterFilter {
   readonly event?: string | undefined
   /** The `cause` of a `FailureCause`. */
   readonly cause?: string | undefined
-  /** The code of the last error, such as `HF_HANDLER_FAILED`. */
+  /** The code of the last error or of its cause, such as `HF_HANDLER_FAILED`. */
   readonly code?: string | undefined
   /** See `DeadLetter.account`. */
   readonly account?: string | undefined
@@ -75,10 +75,10 @@ const LISTED_MAX = 1_000
 
 // Masks the parts of an error that differ between messages with the same cause.
 const CAUSE = String.raw`regexp_replace(error,
-  '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\m[0-9]+\M', '…', 'g')`
+  '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<!status )\m[0-9]+\M', '…', 'g')`
 
 const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is null or name = $1) and ($2::text is null or ordering_key = $2)
-  and ($3::text is null or event_id = $3) and ($4::text is null or split_part(error, ':', 1) = $4)
+  and ($3::text is null or event_id = $3) and ($4::text is null or strpos(' ' || error, ' ' || $4 || ':') > 0)
   and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)
   and ($7::text is null or headers ->> 'account' = $7)`
 
@@ -113,7 +113,7 @@ export async function listDeadLetters(
 export interface FailureCause {
   readonly edge: string
   readonly event: string
-  /** The error text, with `…` in place of each number, ID and trace ID. */
+  /** The error text, with `…` in place of each ID, trace ID and number other than an HTTP status. */
   readonly cause: string
   readonly count: number
   /** The number of distinct ordering keys, or 0 if the events have none. */

@@ -47,6 +47,9 @@ export const BATCH_BYTES_MAX = 262_144
 /** The default depends on the consumer's pool, which the producer does not know. */
 const ASSUMED_CONCURRENCY = 8
 
+/** The errors after which an event is likely to time out. A handler that was still running may have. */
+const SUSPECT_CODES = [...AMBIGUOUS_CODES, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS']
+
 /** What the queue has stored about the earlier attempts of an event. */
 export interface History {
   readonly failures: number
@@ -158,7 +161,7 @@ export class EdgeSender {
     const { clock } = this.#context.world
     const startedMs = clock.monotonicMs()
     const isSuspect =
-      history.crashes > 0 || AMBIGUOUS_CODES.some((code) => history.error?.startsWith(code))
+      history.crashes > 0 || SUSPECT_CODES.some((code) => history.error?.startsWith(code))
     const wasHealthy = !(isSuspect || this.#isInDoubt) || (await this.#probeHealth())
     let resultOf: (event: Event) => Result | undefined = allDone
     try {

@@ -18,7 +18,7 @@ export function eventWork(ignored: readonly Route[]): DueWork {
       group by 1, date_trunc('second', due_at)
       union all
       select concat('the retry of ', headers ->> 'event', ' on ', name), min(wake_at), count(*), max(error), true
-      from hf.waiting_event where status = 'scheduled' and ${isNoneOf('name', ignored)}
+      from hf.waiting_event as event where status = 'scheduled' and (${isNoneOf('name', ignored)} or ${holdsUpOthers(ignored)})
       group by 1, date_trunc('second', wake_at)`,
   }
 }
@@ -27,12 +27,19 @@ export function eventWork(ignored: readonly Route[]): DueWork {
 export function selectUndelivered(ignored: readonly Route[]): string {
   return `
     select edge, dead, count(*)::int as messages, max(failures) as attempts, max(error) as error from (
-      select edge, headers, false as dead, 0 as failures, null as error from hf.outbox where due_at is null
+      select edge, headers, false as dead, 0 as failures, null as error, false as holds_up_others from hf.outbox where due_at is null
       union all
-      select name, headers, status in ('parked', 'failed'), failures, error from hf.waiting_event as event
+      select name, headers, status in ('parked', 'failed'), failures, error, ${holdsUpOthers(ignored)} from hf.waiting_event as event
       where status not in ('scheduled', 'blocked') or status = 'blocked' and not exists (
         select from hf.waiting_event where ${hasKeySql('event.name', 'event.ordering_key')} and seq < event.seq)) as undelivered
-    where ${isNoneOf('edge', ignored)} group by 1, 2 order by 1, 2`
+    where ${isNoneOf('edge', ignored)} or holds_up_others group by 1, 2 order by 1, 2`
+}
+
+/** True if an `event` of an ignored route has one of another route behind it. */
+function holdsUpOthers(ignored: readonly Route[]): string {
+  if (ignored.length === 0) return 'false'
+  return `(status <> 'failed' and exists (select from hf.waiting_event
+    where ${hasKeySql('event.name', 'event.ordering_key')} and seq > event.seq and ${isNoneOf('name', ignored)}))`
 }
 
 function isNoneOf(edgeColumn: string, routes: readonly Route[]): string {
