@@ -53,7 +53,10 @@ test('a replay runs each event of its range through one subscription once more, 
     /Nothing was changed. Pass --yes to handle 2 events again/,
   )
   assert.equal((await shop.count('hf.waiting_event')) + (await shop.count('hf.audit')), 0)
+  await shop.ledger.query('begin; lock table seen')
   assert.match((await replay('orders.placed', '--yes')).out, /^2 events will be handled again/)
+  assert.match((await replay('orders.placed', '--yes')).errors, /has not been handled yet/)
+  await shop.ledger.query('commit')
   assert.deepEqual(await shop.seen(10), { edge: [1, 2, 3, 4, 2, 3], topic: [1, 2, 3, 4] })
   await replay('billing.invoiced', '--yes')
   await waitUntil('the queue is empty', async () => (await shop.count('hf.waiting_event')) === 0)

@@ -564,6 +564,7 @@ test('a principal is derived after the earlier messages of its key, and a waitin
     {},
     { principal: z.object({ id: z.string(), tenant: z.string() }) },
   )
+  const waitingAtCalls: number[] = []
   const ledger = service(
     own,
     sql({ migrations: new URL('../support/kafka-shop/ledger/', import.meta.url) }),
@@ -580,10 +581,13 @@ test('a principal is derived after the earlier messages of its key, and a waitin
             ])
           },
           {
-            principal: async ({ db }) => ({
-              id: 'billing',
-              tenant: `t${(await db.query('select 1 from seen')).rows.length}`,
-            }),
+            async principal({ db }) {
+              waitingAtCalls.push(await shop.count('hf.waiting_event'))
+              return {
+                id: 'billing',
+                tenant: `t${(await db.query('select 1 from seen')).rows.length}`,
+              }
+            },
           },
         ),
       ],
@@ -597,6 +601,8 @@ test('a principal is derived after the earlier messages of its key, and a waitin
   context.after(async () => running.drain())
 
   assert.deepEqual(await shop.seen(2), { t0: [1], t1: [2] })
+  // The first messages may have crashed a process, so no code runs for them before crashes are counted.
+  assert.deepEqual(waitingAtCalls, [2, 1])
   await write(shop, 'a', [3])
   await waitUntil(
     'it waits',

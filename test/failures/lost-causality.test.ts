@@ -24,7 +24,7 @@ test('showing messages on arrival shows a reply before its question', async () =
 })
 
 test('a chat keeps causal order across partitions, and every message reaches every site', async () => {
-  const result = await findProtectedRun({ recorded: 9, searchUpTo: 16, isReached }, (seeds) =>
+  const result = await findProtectedRun({ recorded: 14, searchUpTo: 24, isReached }, (seeds) =>
     simulate(chat, {
       ...scenario,
       seeds,

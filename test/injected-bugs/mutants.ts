@@ -151,8 +151,9 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/events/consumer/consumer.ts',
-        original: 'return slots.track(ids, consume(route(delivery, first), receivedEvents))',
-        replacement: `void consume(route(delivery, first), receivedEvents).catch(() => 0)
+        original:
+          'return slots.track(ids, consume(route({ ...delivery, deadline }, first), started))',
+        replacement: `void consume(route(delivery, first), started).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,
       },
     ],

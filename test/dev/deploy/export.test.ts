@@ -154,8 +154,8 @@ const poolSize = (maxConnections: number, services = {}): string | undefined =>
 
 test('the grace period covers the delay, the deadlines and the deliveries', () => {
   // preStop, shutdown delay, public timeout or incoming deadline, event delivery, margin
-  assert.equal(grace('orders'), 5 + 12 + 5 + 10 + 10)
-  assert.equal(grace('stock-levels'), 5 + 12 + 20 + 10 + 10)
+  assert.equal(grace('orders'), 5 + 12 + 5 + 20 + 10)
+  assert.equal(grace('stock-levels'), 5 + 12 + 20 + 20 + 10)
   const slow = { HOLDFAST_SHUTDOWN_DELAY_MS: '30000', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' }
   assert.equal(grace('orders', slow), 5 + 30 + 60 + 10 + 10)
 })

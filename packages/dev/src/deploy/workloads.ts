@@ -192,7 +192,8 @@ function shutdownSeconds(system: System, service: Service, config: Config): numb
     config.shutdownDelayMs +
     (hasRoutes ? config.public.timeoutMs : 0) +
     Math.max(hasWorkers ? Math.max(DEADLINE_MS_MAX, config.shutdownGraceMs) : 0, ...deadlinesMs) +
-    (hasEvents(service) ? DELIVERY_MS_MAX : 0) +
+    // An event can wait for a slot as long as it can run.
+    (hasEvents(service) ? 2 * DELIVERY_MS_MAX : 0) +
     dependencies.filter(({ close }) => close !== undefined).length * DEPENDENCY_CLOSE_MS_MAX +
     SHUTDOWN_MARGIN_MS
   return Math.ceil(totalMs / 1_000)

@@ -15,7 +15,7 @@ export type {
   Queues,
   ReceivedMessage,
 } from './broker/queues.ts'
-export { replay, type ReplayedEvent, selectReplayed } from './broker/replay.ts'
+export { assertNoneWaits, replay, type ReplayedEvent, selectReplayed } from './broker/replay.ts'
 export { receive } from './consumer/consumer.ts'
 export {
   listDeadLetterCauses,

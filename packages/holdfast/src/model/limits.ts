@@ -23,7 +23,7 @@ export const FIRST_ATTEMPT_RATIO = 0.6
 /** The length of a circuit breaker's sliding window, in milliseconds. */
 export const BREAKER_WINDOW_MS = 10_000
 
-/** The longest wait for the acknowledgement of one event delivery, in milliseconds. */
+/** The time that an event's handler has once it has started, in milliseconds. */
 export const DELIVERY_MS_MAX = 10_000
 
 /**

@@ -54,3 +54,16 @@ for (const transport of TRANSPORTS)
     await rig.assertEvent('a', 'parked', { failures: 2 })
     rig.assertStarted('a a a')
   })
+
+for (const transport of TRANSPORTS)
+  test(`through ${transport.name}, the wait for a slot takes nothing from a handler's 10 seconds`, async () => {
+    const durationsMs = [3_000, 9_000, 4_000, 9_000, 9_000, 9_000]
+    await using rig: EventRig = await EventRig.open(postgres, transport, {
+      concurrency: 1,
+      run: (label) => rig.time.sleep(durationsMs[Number(label)] ?? 0),
+    })
+    await rig.emit('0 1 2 3 4 5')
+    await rig.time.advance(500, 120)
+    assert.equal(rig.takeStarted().toSorted().join(' '), '0 1 2 3 4 5')
+    assert.deepEqual((await rig.db.query('select error from hf.waiting_event')).rows, [])
+  })

@@ -12,7 +12,7 @@ import {
   uuid,
 } from '../../base/world/index.ts'
 import { auditStatement, type Database } from '../../db/index.ts'
-import { replay, type ReplayedEvent, selectReplayed } from '../../events/index.ts'
+import { assertNoneWaits, replay, type ReplayedEvent, selectReplayed } from '../../events/index.ts'
 import { type Position, TopicPositions } from '../../features/kafka/index.ts'
 import { type KafkaAddress, parseKafkaUrl, readConfig } from '../../host/index.ts'
 import type { Service, Subscription, System } from '../../model/index.ts'
@@ -58,10 +58,13 @@ export async function runReplay(
     service,
     async (shards) => {
       const databases = shards.map(({ database }) => database)
-      assert(databases[0] !== undefined, 'a service has a database')
-      const stored = await readPositions(databases[0], source.topic)
+      const [first] = databases
+      assert(first !== undefined, 'a service has a database')
+      const stored = await readPositions(first, source.topic)
       const range = { ...stored, consumer: name, fromMs, toMs }
-      const counted = await scan(source, range, async () => {})
+      const counted = await scan(source, range, (events) =>
+        assertNoneWaits(first, stored.topic.edge, events),
+      )
       if (options.yes !== true) return counted
       return scan(source, range, (events) => {
         const audit = auditStatement(operator, { ...entry, count: events.length })

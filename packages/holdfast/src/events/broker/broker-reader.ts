@@ -33,6 +33,7 @@ import {
   readEnvelope,
   readEnvelopes,
 } from '../envelope/envelope.ts'
+import { BATCH_WAIT } from '../envelope/results.ts'
 import type { Broker } from './broker.ts'
 import type { Arrival, Deliver } from './queues.ts'
 
@@ -98,12 +99,8 @@ export class BrokerReader {
     const waiting = events.filter((each) => !done.has(each))
     if (waiting.length === 0) return true
     await this.#reserve(sender, waiting.length)
-    await enqueueReceived(
-      database,
-      edge,
-      await withAccounts(this.#context, waiting),
-      attempt.endings,
-    )
+    const stored = await withAccounts(this.#context, waiting, mayHaveCrashed)
+    await enqueueReceived(database, edge, stored, attempt.endings)
     this.#queue.announce(edge)
     return true
   }
@@ -170,14 +167,20 @@ function toReceivedEvent(envelope: Envelope, wallMs: number): ReceivedEvent {
   }
 }
 
-/** Returns the events as they are stored. The account of a topic's message has to be derived, which can take a query. */
+/**
+ * Returns the events as they are stored. The application's code derives the account of a topic's message.
+ * It does not run if it may have crashed the process (I2), and a message goes without an account if it is slow.
+ */
 async function withAccounts(
   context: ServiceContext,
   events: readonly ReceivedEvent[],
+  mayHaveCrashed: boolean,
 ): Promise<readonly StoredEvent[]> {
-  const deadline = Deadline.in(context.world.clock, DELIVERY_MS_MAX)
+  const { clock } = context.world
+  const end = Deadline.in(clock, mayHaveCrashed ? 0 : DELIVERY_MS_MAX)
   const stored: StoredEvent[] = []
   for (const { envelope, ...event } of events) {
+    const deadline = Deadline.in(clock, Math.min(BATCH_WAIT.ms, end.remainingMs()))
     const account = accountNameOf(
       await findTopicPrincipal({ serviceContext: context, deadline }, envelope),
     )

@@ -3,7 +3,7 @@
  *
  * A replayed event keeps its ID, so the keys of its calls stay the same. Its inbox row is deleted instead.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { type Database, IS_MOVING_SQL, type Statement } from '../../db/index.ts'
 import { inboxId } from '../../execution/index.ts'
@@ -46,6 +46,23 @@ export async function selectReplayed(
     replayed.push({ event: { ...event, headers, ageMs: 0 }, ids: [event.id, id] })
   }
   return replayed
+}
+
+/** @throws HF_USAGE if one of the events is on the queue, where the replayed ones with its key would follow it. */
+export async function assertNoneWaits(
+  database: Database,
+  edge: string,
+  events: readonly ReplayedEvent[],
+): Promise<void> {
+  const { rows } = await database.query<{ id: string }>(
+    `select event_id as id from hf.waiting_event where name = $1 and tenant = '' and id = any($2::uuid[]) order by seq limit 1`,
+    [edge, events.map(({ event }) => inboxId(edge, event.id))],
+  )
+  if (rows[0] !== undefined)
+    throw new HoldfastError('HF_USAGE', {
+      detail: `the event ${escapeText(rows[0].id)} of this range has not been handled yet, so a replay would change the order of its key`,
+      fix: 'Redrive or skip what `holdfast dead-letters list` shows, and wait until the range has been handled.',
+    })
 }
 
 /** Puts events on the queue of the first database, after `audit`. @throws HF_DB_*, HF_USAGE during a shard move */

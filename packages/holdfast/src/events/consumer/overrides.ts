@@ -17,6 +17,7 @@ const QUEUE_WAIT_MS = 25
 
 interface Delivery {
   readonly serviceContext: ServiceContext
+  /** The latest start of the handler. */
   readonly deadline: Deadline
   /** True if the sender has other events that wait for the response. */
   readonly isInBatch: boolean
@@ -43,7 +44,7 @@ export function runWithinOverrides<T>(
     if (override.startsLeft(nowMs) < length) return Promise.reject(override.toError())
   for (const each of matches) each.recordStart(nowMs)
 
-  // A prepare phase that times out because it started late would repeat its calls.
+  // The waiters hold slots of the sender, which every event with a prepare phase needs.
   const waitRatio = events[0]?.subscription.handler.prepare === undefined ? 0.5 : 0.1
   // Slots are taken in a fixed order, and those of a tenant first, so that its waiters hold no others.
   const ordered = [...byOverride.keys()].toSorted((a, b) =>

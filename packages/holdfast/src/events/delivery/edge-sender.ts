@@ -28,7 +28,7 @@ import {
 import type { Broker } from '../broker/broker.ts'
 import { inEventContext } from '../envelope/event-context.ts'
 import type { Message } from '../envelope/message.ts'
-import { type EventResult, PartialDeliveryError } from '../envelope/results.ts'
+import { BATCH_WAIT, type EventResult, PartialDeliveryError } from '../envelope/results.ts'
 import { ConsumerBackoff } from './consumer-backoff.ts'
 import {
   AMBIGUOUS_CODES,
@@ -142,14 +142,14 @@ export class EdgeSender {
   sendBatch<Event extends StoredEvent>(events: readonly Event[]): Promise<Sent<Event>> {
     const messages = events.map((each) => this.#toMessage(each, UNTRIED))
     return this.#send(events, UNTRIED, async () =>
-      this.#broker.deliverAll?.(this.edge.target, messages, DELIVERY_MS_MAX),
+      this.#broker.deliverAll?.(this.edge.target, messages, BATCH_WAIT.ms + DELIVERY_MS_MAX),
     )
   }
 
-  /** Sends one event, which has the whole timeout. It never rejects. */
+  /** Sends one event, which may wait for a slot as long as another's handler can take. It never rejects. */
   sendAlone<Event extends StoredEvent>(event: Event, history: History): Promise<Sent<Event>> {
     return this.#send([event], history, async () =>
-      this.#broker.deliver(this.edge.target, this.#toMessage(event, history), DELIVERY_MS_MAX),
+      this.#broker.deliver(this.edge.target, this.#toMessage(event, history), 2 * DELIVERY_MS_MAX),
     )
   }
 
