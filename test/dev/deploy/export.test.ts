@@ -157,7 +157,7 @@ test('the grace period covers the delay, the deadlines and the deliveries', () =
   assert.equal(grace('orders'), 5 + 12 + 5 + 20 + 10)
   assert.equal(grace('stock-levels'), 5 + 12 + 20 + 20 + 10)
   const slow = { HOLDFAST_SHUTDOWN_DELAY_MS: '30000', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' }
-  assert.equal(grace('orders', slow), 5 + 30 + 60 + 10 + 10)
+  assert.equal(grace('orders', slow), 5 + 30 + 60 + 20 + 10)
 })
 
 test('pools fit the connection limit while every replica is being replaced', () => {
