@@ -100,9 +100,13 @@ test('holdfast console with two instances', async (t) => {
 
   await t.test('M1, M2: a read-only token changes nothing and reads no payloads', async () => {
     const letters = { service: 'shop', edge: 'shop>stock' }
-    await eventually(async () =>
-      assert.equal((await attached.call('GET /api/dead-letters/preview', letters)).count, 3),
-    )
+    await eventually(async () => {
+      const preview = await attached.call('GET /api/dead-letters/preview', letters)
+      assert.deepEqual(
+        preview.letters.map(({ isDead }) => isDead),
+        [true, true, true],
+      )
+    })
 
     assert.equal((await admin('x'.repeat(32), 'poll', {})).status, 401)
     assert.equal((await admin('', 'poll', {})).status, 401)

@@ -86,9 +86,10 @@ for (const engine of engines) {
       { system: shop, service: subscriber },
       { world: manualWorld(), database },
     )
+    // Each context stands for another instance.
     const deliver = (messages: readonly Message[]) =>
       receive(
-        serviceContext,
+        { ...serviceContext },
         incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': BATCH_MEDIA_TYPE }),
       )
     return { batches, deliver }
