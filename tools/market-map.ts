@@ -11,6 +11,7 @@ import { openPgliteMemory } from '../packages/dev/src/pglite/index.ts'
 import { buildMap, renderSvg, renderText } from '../packages/dev/src/map/index.ts'
 import { observedTable } from '../packages/dev/src/map/observed/observed-table.ts'
 import { observeSimulation } from '../packages/dev/src/sim/index.ts'
+import { FAULT_KINDS } from '../packages/dev/src/sim/kernel/faults/fault.ts'
 import { scenario } from '../examples/market/market.sim.ts'
 import { market } from '../examples/market/system.ts'
 import { optionPages } from './option-lines.ts'
@@ -23,6 +24,8 @@ export async function marketPages(): Promise<Readonly<Record<string, string>>> {
   const { observation } = await observeSimulation(market, {
     ...scenario,
     seeds: SEEDS,
+    // A paused caller measures a latency above its deadline, which the map would report.
+    faults: FAULT_KINDS.filter((kind) => kind !== 'process-pause'),
     postgres: openPgliteMemory,
   })
   const map = buildMap(market, { observation })
