@@ -103,7 +103,7 @@ test('holdfast console with two instances', async (t) => {
     await eventually(async () => {
       const preview = await attached.call('GET /api/dead-letters/preview', letters)
       assert.deepEqual(
-        preview.letters.map(({ isDead }) => isDead),
+        preview.letters.map(({ lastError }) => lastError.startsWith('HF_EVENT_EXPIRED')),
         [true, true, true],
       )
     })
