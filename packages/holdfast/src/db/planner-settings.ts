@@ -70,10 +70,10 @@ export async function queryByIndex<Row>(
   return result as Rows<Row>
 }
 
-/** Like `queryByIndex`, for several statements in one round trip. */
+/** Like `queryByIndex`, for several statements in one transaction and one round trip. */
 export async function queryAllByIndex(
   target: Pick<Database, 'queryAll'>,
   statements: readonly Statement[],
 ): Promise<readonly Rows<unknown>[]> {
-  return (await target.queryAll([INDEX_SETTINGS, ...statements])).slice(1)
+  return (await target.queryAll([INDEX_SETTINGS, ...statements], { isAtomic: true })).slice(1)
 }
