@@ -11,7 +11,7 @@ import { oldSnapshot } from './old-snapshot/bench.ts'
 import { overload } from './overload/bench.ts'
 import { policy } from './policy/bench.ts'
 import { pooler } from './pooler/bench.ts'
-import { sagas } from './sagas/bench.ts'
+import { workflows } from './workflows/bench.ts'
 import { scale } from './scale/bench.ts'
 import { shards } from './shards/bench.ts'
 import { sim } from './sim/bench.ts'
@@ -34,7 +34,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     events,
     kafka,
     consumers,
-    sagas,
+    workflows,
     jobs,
     'old-snapshot': oldSnapshot,
     streams,

@@ -30,8 +30,8 @@ export const comparisons: readonly Comparison[] = [
     ],
   },
   {
-    title: 'A saga of three local steps',
-    benchmark: 'sagas',
+    title: 'A workflow of three local steps',
+    benchmark: 'workflows',
     rate: 'localRate',
     cpu: 'localTotalUs',
     rows: [

@@ -68,11 +68,11 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rule: imports.coreImportsNoFeature,
     rejects: [
       runtime('host/a.ts', "import { FEATURES } from '../features/index.ts'"),
-      runtime('rpc/server/a.ts', "import type { X } from '../../features/sagas/index.ts'"),
+      runtime('rpc/server/a.ts', "import type { X } from '../../features/workflows/index.ts'"),
       runtime('host/a.ts', "await import('../adapters/index.ts')"),
     ],
     accepts: [
-      runtime('host/a.ts', "import type { Saga } from '../model/index.ts'"),
+      runtime('host/a.ts', "import type { Workflow } from '../model/index.ts'"),
       runtime('adapters/a.ts', "import { FEATURES } from '../features/index.ts'"),
     ],
   },
@@ -80,10 +80,10 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rule: imports.subfoldersFollowLayers(`${RUNTIME}/features`, layers),
     rejects: [
       runtime('features/leaders/a.ts', "import { x } from '../reconciliation/index.ts'"),
-      runtime('features/sagas/a.ts', "import { FEATURES } from '../index.ts'"),
+      runtime('features/workflows/a.ts', "import { FEATURES } from '../index.ts'"),
       runtime('features/a.ts'),
     ],
-    accepts: [runtime('features/sharding/moves/a.ts', "import { x } from '../../sagas/index.ts'")],
+    accepts: [runtime('features/sharding/moves/a.ts', "import { x } from '../../workflows/index.ts'")],
   },
   'imports inside the simulator follow its layers': {
     rule: imports.subfoldersFollowLayers(`${DEV}/sim`, layers),
@@ -110,8 +110,8 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       runtime('cli/a.ts', "import { x } from '../adapters/nats/nats.ts'"),
       dev('cli/a.ts', "import type { X } from '../sim/run.ts'"),
       [
-        runtime('features/sagas/index.ts'),
-        runtime('features/schedules/a.ts', "import { x } from '../sagas/store.ts'"),
+        runtime('features/workflows/index.ts'),
+        runtime('features/schedules/a.ts', "import { x } from '../workflows/store.ts'"),
       ],
     ],
     accepts: [
@@ -177,14 +177,14 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   'the development tools name no table of the framework': {
     rule: devNamesNoFrameworkTable,
     rejects: [
-      dev('sim/run/a.ts', 'server.peek(`select id from hf.saga where ${condition}`)'),
-      dev('cli/a.ts', String.raw`const POLL = /^delete from hf\.saga/`),
+      dev('sim/run/a.ts', 'server.peek(`select id from hf.workflow where ${condition}`)'),
+      dev('cli/a.ts', String.raw`const POLL = /^delete from hf\.workflow/`),
       dev('sim/database/a.ts', String.raw`const LOCKS = /\bhf\.(?:fence|accept_token)/`),
     ],
     accepts: [
       dev('sim/database/a.ts', String.raw`const FRAMEWORK = /\bhf\./`, "name.startsWith('hf.')"),
-      dev('sim/run/a.ts', '// The rows of `hf.saga`.'),
-      dev('sim/run/a.test.ts', "server.peek('select id from hf.saga')"),
+      dev('sim/run/a.ts', '// The rows of `hf.workflow`.'),
+      dev('sim/run/a.test.ts', "server.peek('select id from hf.workflow')"),
       runtime('db/a.ts', "database.query('select name from hf.lease')"),
     ],
   },

@@ -1,4 +1,4 @@
-/** `neighbor`: one tenant's latencies, alone and beside a tenant that sends failing events and slow sagas. */
+/** `neighbor`: one tenant's latencies, alone and beside a tenant that sends failing events and slow workflows. */
 import { type Benchmark, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
@@ -11,7 +11,7 @@ const SAMPLE_MS = 4_000
 /** The benchmark of the isolation of tenants. */
 export const neighbor: Benchmark = {
   description:
-    "a tenant's latencies while another one uses its whole quota for failing events and slow sagas",
+    "a tenant's latencies while another one uses its whole quota for failing events and slow workflows",
   metrics: [
     { name: 'requestP99Ms', unit: 'ms, 99th percentile of a request', better: 'lower' },
     {

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { apiKey, command, contract, event, saga, service, sql, subscribe, system } from 'holdfast'
+import { apiKey, command, contract, event, workflow, service, sql, subscribe, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { serve as serveCommands } from '../method/child.ts'
@@ -25,7 +25,7 @@ const notes = contract(
 )
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
-const report = saga(notes, database, {
+const report = workflow(notes, database, {
   name: 'report',
   state: z.object({ id: z.string() }),
   id: ({ id }) => id,
@@ -37,11 +37,11 @@ const notesService = service(notes, database, {
   authenticate: apiKey({ toPrincipal: ({ credential }) => ({ id: 'user', tenant: credential }) }),
   authorize: { add: 'authenticated' },
   quota: { perSecond: REQUESTS_PER_SECOND, burst: 2 * REQUESTS_PER_SECOND },
-  sagas: [report],
+  workflows: [report],
   handlers: {
-    add: async ({ input, emit, sagas }) => {
+    add: async ({ input, emit, workflows }) => {
       for (const note of input.notes) emit.added(note)
-      if (input.isSlow) await sagas.start(report, { id: randomUUID() })
+      if (input.isSlow) await workflows.start(report, { id: randomUUID() })
     },
   },
 })

@@ -1,5 +1,5 @@
 /**
- * `old-snapshot`: sagas and delayed events while a transaction holds an old snapshot, as `pg_dump` does.
+ * `old-snapshot`: workflows and delayed events while a transaction holds an old snapshot, as `pg_dump` does.
  *
  * PostgreSQL keeps every row version and index entry that the snapshot might see. A statement that scans from the
  * start of an index then becomes slower with each operation. The baseline is only warmed up, to save time, so
@@ -26,10 +26,10 @@ const RAMP_UP_OPERATIONS = 100
 
 /** The benchmark of work that piles up behind an old snapshot. */
 export const oldSnapshot: Benchmark = {
-  description: `sagas of one step and delayed events, after ${EARLIER_OPERATIONS} of each under an old snapshot`,
+  description: `workflows of one step and delayed events, after ${EARLIER_OPERATIONS} of each under an old snapshot`,
   metrics: [
-    { name: 'sagaRate', unit: 'sagas/s', better: 'higher' },
-    ...prefixMetrics('saga', 'with one step', cpuMetrics('saga')),
+    { name: 'workflowRate', unit: 'workflows/s', better: 'higher' },
+    ...prefixMetrics('workflow', 'with one step', cpuMetrics('workflow')),
     { name: 'eventRate', unit: 'delayed events/s', better: 'higher' },
     ...prefixMetrics('event', 'delayed by 1 ms', cpuMetrics('event')),
   ],
@@ -51,16 +51,16 @@ function subject(name: string, role: Role): Subject {
         await holder.query('begin isolation level repeatable read read only; select 1')
       }
       const earlier = role === 'baseline' ? WARM_UP_OPERATIONS : EARLIER_OPERATIONS
-      await worker.run('saga', earlier)
+      await worker.run('workflow', earlier)
       await worker.run('event', earlier)
-      const measure = async (kind: 'saga' | 'event') => {
+      const measure = async (kind: 'workflow' | 'event') => {
         await worker.run(kind, RAMP_UP_OPERATIONS)
         return prefixSample(
           kind,
           await measureCpu([postgres], () => worker.run(kind, SAMPLE_OPERATIONS)),
         )
       }
-      return async () => ({ ...(await measure('saga')), ...(await measure('event')) })
+      return async () => ({ ...(await measure('workflow')), ...(await measure('event')) })
     },
   }
 }

@@ -5,7 +5,7 @@ import {
   command,
   contract,
   event,
-  saga,
+  workflow,
   service,
   subscribe,
   system,
@@ -29,7 +29,7 @@ const shop = contract('shop', {
   reminded: event({ payload: Order }),
 })
 
-const flow = saga(shop, noMigrations, {
+const flow = workflow(shop, noMigrations, {
   name: 'flow',
   state: Order,
   id: ({ id }) => id,
@@ -37,10 +37,10 @@ const flow = saga(shop, noMigrations, {
 })
 
 const shopService = service(shop, noMigrations, {
-  sagas: [flow],
+  workflows: [flow],
   subscriptions: [subscribe(shop.reminded, () => {})],
   handlers: {
-    start: async ({ sagas, input }) => void (await sagas.start(flow, input)),
+    start: async ({ workflows, input }) => void (await workflows.start(flow, input)),
     remind: ({ emit, input }) => emit.reminded(input, { delay: '1ms' }),
   },
 })
@@ -50,15 +50,15 @@ const host = await createServiceStarter({
   system: system('bench', { services: [shopService], clients: [benchClient(shop)] }),
   poolSize: CALLERS,
   onConsumed: () => finished.increment(),
-  onSagaCompleted: () => finished.increment(),
+  onWorkflowCompleted: () => finished.increment(),
 })(shopService, url, '')
 
 serve({
-  saga: (count = 0) => run('/shop/start', count),
+  workflow: (count = 0) => run('/shop/start', count),
   event: (count = 0) => run('/shop/remind', count),
 })
 
-/** Sends `count` commands, and waits until their sagas or events have finished. */
+/** Sends `count` commands, and waits until their workflows or events have finished. */
 async function run(path: string, count: number): Promise<Sample> {
   const [before, beforeUs, startMs] = [finished.count, cpuUs(), performance.now()]
   let sent = 0

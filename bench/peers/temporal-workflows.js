@@ -1,4 +1,4 @@
-/** The workflows of the `sagas` benchmark. Temporal bundles this file and runs it in a sandbox. */
+/** The workflows of the `workflows` benchmark. Temporal bundles this file and runs it in a sandbox. */
 import { proxyActivities } from '@temporalio/workflow'
 
 const STEPS = ['a', 'b', 'c']

@@ -126,8 +126,8 @@ export const scenario: SimulateOptions = {
 }
 
 /**
- * The expected outcome of each order. These checks hold only without the faults `saga-refusal` and
- * `saga-cancel`, with which the simulator rejects valid orders on purpose.
+ * The expected outcome of each order. These checks hold only without the faults `workflow-refusal` and
+ * `workflow-cancel`, with which the simulator rejects valid orders on purpose.
  */
 export const expectedOutcomes: NonNullable<SimulateOptions['finally']> = {
   'an order is rejected only for a reason that applies to it': async ({ sql }) => {

@@ -23,7 +23,7 @@ test('crashes and lost messages do not change which orders are paid', async () =
   const result = await simulate(market, {
     ...scenario,
     seeds: 1,
-    faults: ['crash', 'request-loss', 'response-loss', 'duplicate', 'saga-crash'],
+    faults: ['crash', 'request-loss', 'response-loss', 'duplicate', 'workflow-crash'],
     finally: { ...scenario.finally, ...expectedOutcomes },
   })
 

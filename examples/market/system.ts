@@ -10,7 +10,7 @@
  * ```
  *
  * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event, which
- * commits with the change that it describes. The calls from `orders` are the steps of a saga, in
+ * commits with the change that it describes. The calls from `orders` are the steps of a workflow, in
  * orders/checkout.ts. No service waits for another while it holds a transaction open.
  */
 import { external, system } from 'holdfast'

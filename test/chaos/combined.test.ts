@@ -1,7 +1,7 @@
 /**
  * The combined system (`test/combined/system.ts`) on real PostgreSQL, in two processes.
  *
- * A hostile tenant's events and sagas fail throughout. After each disruption, every other tenant must
+ * A hostile tenant's events and workflows fail throughout. After each disruption, every other tenant must
  * complete a round that uses all features. At the end, nothing may be lost, repeated or leaked.
  */
 import assert from 'node:assert/strict'

@@ -15,7 +15,7 @@ import { failingOnce, repaired, store } from './console-system.ts'
 const WRITE = 'w'.repeat(32)
 const READ = 'r'.repeat(32)
 
-const saga = (id: string) => ({ service: 'shop', name: 'ship', id })
+const workflow = (id: string) => ({ service: 'shop', name: 'ship', id })
 
 async function runSql(url: string, text: string): Promise<void> {
   const client = new pg.Client(url)
@@ -110,7 +110,7 @@ test('holdfast console with two instances', async (t) => {
 
     assert.equal((await admin('x'.repeat(32), 'poll', {})).status, 401)
     assert.equal((await admin('', 'poll', {})).status, 401)
-    assert.equal((await admin(READ, 'sagas.cancel', saga('good'))).status, 403)
+    assert.equal((await admin(READ, 'workflows.cancel', workflow('good'))).status, 403)
     assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
     assert.equal(
       (await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status,
@@ -119,7 +119,7 @@ test('holdfast console with two instances', async (t) => {
     assert.equal((await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status, 400)
     for (const [method, body] of [
       ['deadLetters.preview', letters],
-      ['sagas.show', saga('good')],
+      ['workflows.show', workflow('good')],
     ] as const) {
       assert.match(await (await admin(WRITE, method, body)).text(), /"(payload|state)":\{"id"/)
       assert.doesNotMatch(await (await admin(READ, method, body)).text(), /"(payload|state)":\{/)
@@ -184,17 +184,17 @@ test('holdfast console with two instances', async (t) => {
     },
   )
 
-  await t.test('lists sagas in pages, and retries one', async () => {
-    const first = await attached.call('GET /api/sagas', { limit: 3 })
-    const second = await attached.call('GET /api/sagas', { limit: 3, cursor: first.next ?? '' })
+  await t.test('lists workflows in pages, and retries one', async () => {
+    const first = await attached.call('GET /api/workflows', { limit: 3 })
+    const second = await attached.call('GET /api/workflows', { limit: 3, cursor: first.next ?? '' })
 
     assert.deepEqual(
       [...first.items, ...second.items].map(({ id }) => id).toSorted(),
       ids.toSorted(),
     )
     assert.equal(second.next, null)
-    await eventually(async () => attached.call('POST /api/saga/retry', saga('bad-box-1')))
-    assert.equal((await attached.send('POST /api/saga/retry', saga('missing'))).status, 409)
+    await eventually(async () => attached.call('POST /api/workflow/retry', workflow('bad-box-1')))
+    assert.equal((await attached.send('POST /api/workflow/retry', workflow('missing'))).status, 409)
   })
 
   await t.test(
@@ -203,11 +203,11 @@ test('holdfast console with two instances', async (t) => {
       await secure.drain()
       await eventually(async () => assert.deepEqual(await states(), ['down', 'up', 'down']))
 
-      await attached.call('POST /api/saga/cancel', { ...saga('good'), reason: 'a test' })
+      await attached.call('POST /api/workflow/cancel', { ...workflow('good'), reason: 'a test' })
       await attached.call('POST /api/schedule/trigger', { service: 'stock', name: 'yearly' })
 
       await eventually(async () =>
-        assert.equal((await attached.call('GET /api/saga', saga('good'))).status, 'compensated'),
+        assert.equal((await attached.call('GET /api/workflow', workflow('good'))).status, 'compensated'),
       )
       const { entries } = await attached.call('GET /api/timeline', { kind: 'operator' })
       assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
@@ -244,7 +244,7 @@ test('holdfast console with two instances', async (t) => {
   await t.test('--read-only rejects changes even with a read-write token', async () => {
     await using viewer = await startCommand(folder.url('.'), [...args, '--read-only'], variables)
 
-    assert.equal((await viewer.send('POST /api/saga/cancel', saga('bad-box-1'))).status, 403)
+    assert.equal((await viewer.send('POST /api/workflow/cancel', workflow('bad-box-1'))).status, 403)
     // Both consoles write to one file, and neither stores a count twice.
     const { edges } = await viewer.call('GET /api/map', { windowMs: 3_600_000 })
     assert.equal(edges.find(({ id }) => id === 'public>shop.start')?.observed?.count, 4)

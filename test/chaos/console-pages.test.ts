@@ -172,7 +172,7 @@ suite('the console in a browser', () => {
 
     // The provider also fails at random, so an earlier order can have failed on this edge too.
     const traceId = await eventually(async () => {
-      const { traceIds } = await market.api('GET /api/saga', {
+      const { traceIds } = await market.api('GET /api/workflow', {
         service: 'orders',
         name: 'checkout',
         id: blockedOrderId,
@@ -203,17 +203,17 @@ suite('the console in a browser', () => {
     await page.locator('.waterfall').getByText('attempt 2').first().waitFor()
   })
 
-  test('a saga is canceled and shows its compensations', async () => {
-    await goTo('Sagas')
+  test('a workflow is canceled and shows its compensations', async () => {
+    await goTo('Workflows')
     await page.getByRole('link', { name: blockedOrderId }).click()
     await see(/failed attempt/)
     await button('Cancel…').click()
     await page.getByLabel('Reason').fill('the customer called')
-    await button('Cancel the saga').click()
+    await button('Cancel the workflow').click()
     await page.getByRole('dialog').waitFor({ state: 'detached' })
     await button('Remove all faults').click()
 
-    await page.locator('.saga-summary .badge', { hasText: 'Compensated' }).waitFor()
+    await page.locator('.workflow-summary .badge', { hasText: 'Compensated' }).waitFor()
     await page.locator('.step-row', { hasText: /Done.*inventory.reserve/ }).waitFor()
     await page
       .locator('.step-row', { hasText: /(Failed|Interrupted).*payments.authorize/ })
@@ -346,11 +346,11 @@ suite('the console in a browser', () => {
     assert.equal(await page.getByText('month end').count(), 1)
   })
 
-  test('stuck sagas and burning SLOs need attention', async () => {
+  test('stuck workflows and burning SLOs need attention', async () => {
     const { counts } = await market.api('GET /api/status', {})
-    await withStatus({ counts: { ...counts, stuckSagas: 2, firingAlerts: 1 } }, async () => {
+    await withStatus({ counts: { ...counts, stuckWorkflows: 2, firingAlerts: 1 } }, async () => {
       await goTo('Map')
-      await page.getByRole('link', { name: '2 stuck sagas' }).last().waitFor()
+      await page.getByRole('link', { name: '2 stuck workflows' }).last().waitFor()
       await page.locator('.map-overview').getByRole('link', { name: '1 burning SLO' }).waitFor()
     })
   })

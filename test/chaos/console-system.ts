@@ -1,4 +1,4 @@
-/** Two services with a call, an event, a saga, a schedule, a leader and an objective. */
+/** Two services with a call, an event, a workflow, a schedule, a leader and an objective. */
 import {
   command,
   contract,
@@ -7,7 +7,7 @@ import {
   HoldfastError,
   leader,
   query,
-  saga,
+  workflow,
   schedule,
   service,
   sql,
@@ -32,7 +32,7 @@ const shop = contract('shop', {
 })
 const toStock = edge(stock, { only: 'all', deadline: '30s' })
 
-/** The IDs for which the saga's step or the subscriber succeeds although they start with `bad`. */
+/** The IDs for which the workflow's step or the subscriber succeeds although they start with `bad`. */
 export const repaired = new Set<string>()
 
 /** The IDs for which the subscriber's first attempt throws an error that is logged. */
@@ -40,7 +40,7 @@ export const failingOnce = new Set<string>()
 
 const isBroken = (id: string): boolean => id.startsWith('bad') && !repaired.has(id)
 
-const ship = saga(shop, database, {
+const ship = workflow(shop, database, {
   name: 'ship',
   state: Item,
   id: idempotencyKey,
@@ -55,7 +55,7 @@ const ship = saga(shop, database, {
 
 const shopService = service(shop, database, {
   uses: [toStock],
-  sagas: [ship],
+  workflows: [ship],
   authorize: { buy: 'anyone', start: 'anyone' },
   objectives: { buy: { availability: 0.999 } },
   handlers: {
@@ -63,9 +63,9 @@ const shopService = service(shop, database, {
       async ({ input, call }) => call(toStock.take, input),
       ({ log }) => log.info('bought'),
     ),
-    start: async ({ input, emit, sagas }) => {
+    start: async ({ input, emit, workflows }) => {
       emit.started(input)
-      await sagas.start(ship, input)
+      await workflows.start(ship, input)
     },
   },
 })

@@ -161,7 +161,7 @@ test('an application on an embedded database', OPTIONS, async (t) => {
       assert.equal(response.body, '"A"', dev.output())
       assert.equal(
         unusedPages.join(),
-        'slos,jobs,sagas,dead-letters,leaders,streams,consistency,shards',
+        'slos,jobs,workflows,dead-letters,leaders,streams,consistency,shards',
       )
     },
   )

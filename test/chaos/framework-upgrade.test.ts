@@ -2,7 +2,7 @@
  * A rolling upgrade from this build of Holdfast to that of `next-build.ts`, and a rollback (Q4).
  * With `TEST_PREVIOUS_CHECKOUT`, it begins with the build in that folder instead.
  *
- * Two tenants use all features of the combined system throughout. The events, sagas and jobs of a third
+ * Two tenants use all features of the combined system throughout. The events, workflows and jobs of a third
  * stay unfinished until after the rollback, so each build continues what the other has stored.
  */
 import assert from 'node:assert/strict'
@@ -22,7 +22,7 @@ const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta
 
 const UNFINISHED = [
   'waiting_event',
-  'saga where expires_at is null',
+  'workflow where expires_at is null',
   'job where expires_at is null',
 ]
 
@@ -94,6 +94,6 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   }
   await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
 
-  await eventually(() => assertNothingLostOrLeaked(read, everyone, { maySagasBeCanceled: false }))
+  await eventually(() => assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }))
   await assertBackgroundWorkRanOnce(read)
 })

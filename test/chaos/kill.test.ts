@@ -1,11 +1,11 @@
 /**
  * Runs checkouts on three real processes and PostgreSQL, while the processes are killed and
- * paused. Every saga must end completed or compensated, money and stock must balance, and no write
+ * paused. Every workflow must end completed or compensated, money and stock must balance, and no write
  * of a replaced leader may commit.
  *
  * Each process runs all services. (failover.test.ts covers calls between processes.) Faults are
  * triggered by events instead of timers, so they hit work in progress on a machine of any speed:
- * a process is killed while it waits for the provider in a saga's step, and the leader is paused
+ * a process is killed while it waits for the provider in a workflow's step, and the leader is paused
  * while it waits for the statement. Triggers in the databases record what then happens.
  */
 import assert from 'node:assert/strict'
@@ -24,18 +24,18 @@ const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 3, full: 3
 const PAUSES = Math.ceil(KILLS / 10)
 /** The 33 faults of `--full` make 1,023 checkouts. */
 const ORDERS_PER_FAULT = 31
-/** Longer than a leader's lease and a saga's claim, which last 10 seconds. */
+/** Longer than a leader's lease and a workflow's claim, which last 10 seconds. */
 const PAUSE_MS_MIN = 12_000
 /** Faults wait while more checkouts than this are unfinished, so that a slow machine keeps up. */
 const BACKLOG_MAX = 5 * ORDERS_PER_FAULT
 const WAIT_MS_MAX = 180_000
 
-/** Records each saga whose claim expired, so that another worker had to take it over. */
+/** Records each workflow whose claim expired, so that another worker had to take it over. */
 const RECORD_TAKEOVERS = `
   create table takeover (id text, owner text);
   create function record_takeover() returns trigger language plpgsql as $$
     begin insert into takeover values (old.id, old.owner); return null; end $$;
-  create trigger takeover after update on hf.saga for each row
+  create trigger takeover after update on hf.workflow for each row
     when (old.owner is not null and old.wake_at <= clock_timestamp()
           and new.owner is distinct from old.owner)
     execute function record_takeover()`
@@ -93,7 +93,7 @@ async function checkHistory(market: Market): Promise<string> {
     Number((await queryRows(market, service, `select count${what}`))[0]?.['count'])
   const seen = {
     leaders: await count('ledger', '(distinct token) from round'),
-    sagasTakenOver: await count('orders', '(distinct id) from takeover'),
+    workflowsTakenOver: await count('orders', '(distinct id) from takeover'),
     processesTakenOver: await count('orders', '(distinct owner) from takeover'),
     paid: await count('orders', `(*) from orders where status = 'paid'`),
     soldOut: await count('orders', `(*) from orders where reason = 'soldOut'`),
@@ -135,7 +135,7 @@ class Chaos {
     })
   }
 
-  /** Kills an instance as it calls the provider for a saga, and restarts it. */
+  /** Kills an instance as it calls the provider for a workflow, and restarts it. */
   async kill(index: number): Promise<void> {
     const victim = this.#instances[index] ?? assert.fail()
     await victim.ready()

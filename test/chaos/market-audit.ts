@@ -76,9 +76,9 @@ export async function audit(
   )
   const ending = `case status when 'paid' then 'completed' when 'rejected' then 'compensated' end`
   assert.deepEqual(
-    await lines('orders', 'id, status', 'from hf.saga'),
+    await lines('orders', 'id, status', 'from hf.workflow'),
     await lines('orders', `order_id, ${ending}`, 'from orders'),
-    'each saga is completed with a paid order, or compensated with a rejected one',
+    'each workflow is completed with a paid order, or compensated with a rejected one',
   )
 
   const paid = `from orders where status = 'paid'`

@@ -12,7 +12,7 @@ const MIGRATION = [
   ...['outbox', 'waiting_event'].map(
     (table) => `begin; ${addColumn(table)} ${addColumn(`move_${table}`)} commit;`,
   ),
-  ...['inbox', 'lease', 'saga', 'saga_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
+  ...['inbox', 'lease', 'workflow', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
 
@@ -53,8 +53,8 @@ injectBug({
       '$1::text, $2::text, $3::int, $4::text::jsonb',
       `'next', $& ${FIELD}`,
     ),
-    patch('features/sagas/client.ts', 'insert into hf.saga as saga (', '$&build, '),
-    patch('features/sagas/client.ts', '$1, $2, $3, $4, $5, $6::jsonb', `'next', $& ${FIELD}`),
+    patch('features/workflows/client.ts', 'insert into hf.workflow as workflow (', '$&build, '),
+    patch('features/workflows/client.ts', '$1, $2, $3, $4, $5, $6::jsonb', `'next', $& ${FIELD}`),
     patch(
       'events/envelope/envelope.ts',
       'holdfastedge: message.edge,',

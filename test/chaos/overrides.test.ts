@@ -129,7 +129,7 @@ test('an override reaches running and new instances, and a shard that missed its
   assert.ok((await firstStatusOfNewInstance()) < 300)
 })
 
-test('the lists of events, jobs and sagas say what an override holds', async () => {
+test('the lists of events, jobs and workflows say what an override holds', async () => {
   await using started = await startOffice(false)
   const { office } = started
   const pause = { pause: true, for: '1h', reason: 'incident' }
@@ -146,8 +146,8 @@ test('the lists of events, jobs and sagas say what an override holds', async () 
     assert.doesNotMatch(out, /failing/)
   })
   assert.match((await office.cli('jobs', 'list')).out, /^desk#scan {2}paused/)
-  assert.match((await office.cli('sagas', 'list')).out, /^desk:file {2}paused/)
-  const resumed = await office.cli('sagas', 'resume', 'file', '--all', '--reason', 'over')
+  assert.match((await office.cli('workflows', 'list')).out, /^desk:file {2}paused/)
+  const resumed = await office.cli('workflows', 'resume', 'file', '--all', '--reason', 'over')
   assert.match(resumed.out, /^desk:file {2}paused.*overrides clear/s)
   assert.doesNotMatch((await office.cli('jobs', 'list', '--name', 'remind')).out, /paused/)
 })

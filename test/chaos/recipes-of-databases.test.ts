@@ -1,4 +1,4 @@
-/** Runs the guides' recipes for PostgreSQL on databases with an unfinished event, saga and job. */
+/** Runs the guides' recipes for PostgreSQL on databases with an unfinished event, workflow and job. */
 import assert from 'node:assert/strict'
 import { mkdtempDisposable } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -38,7 +38,7 @@ async function startManaged(stack: AsyncDisposableStack) {
     Object.assign(new URL(url), { username, password: 'change-me', pathname: `/${database}` }).href
 }
 
-test('after a restore without a superuser, a paused saga continues and repeats no effect', async () => {
+test('after a restore without a superuser, a paused workflow continues and repeats no effect', async () => {
   await using stack = new AsyncDisposableStack()
   const [old, restored] = [await startManaged(stack), await startManaged(stack)]
   const ledger = await freshPostgresUrl()
@@ -58,13 +58,13 @@ test('after a restore without a superuser, a paused saga continues and repeats n
   await finishWork({ orders: old('orders_service'), ledger }, 'hf_orders')
   const urls = { orders: restored('orders_service'), ledger }
   await operate(restored('orders_migrator'), recipe(BACKUP, '--skip-ids'))
-  await operate(urls.orders, 'npx --no-install holdfast sagas pause checkout --all')
+  await operate(urls.orders, 'npx --no-install holdfast workflows pause checkout --all')
   {
     await using _ = await start(urls)
     await waitForRow(urls.orders, `select from effect where line = 'a filed'`)
   }
   assert.doesNotMatch(await effectsIn(urls.orders), /shipped/)
-  await operate(urls.orders, 'npx --no-install holdfast sagas resume checkout --all')
+  await operate(urls.orders, 'npx --no-install holdfast workflows resume checkout --all')
 
   await finishWork(urls, 'hf_orders')
 })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, job, saga, schedule, service, system } from 'holdfast'
+import { command, contract, job, workflow, schedule, service, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
@@ -20,22 +20,22 @@ const studio = contract('studio', {
 const declared = ['encode', 'mail'].map((name) =>
   job(studio, db, { name, input: Item, run: () => void ran.add(name) }),
 )
-const publish = saga(studio, db, {
+const publish = workflow(studio, db, {
   name: 'publish',
   state: Item,
   id: ({ id }) => id,
   timeout: '1d',
-  steps: (steps) => steps.local('record', () => void ran.add('saga')),
+  steps: (steps) => steps.local('record', () => void ran.add('workflow')),
 })
 const studioService = service(studio, db, {
   authorize: { open: 'anyone' },
   jobs: declared,
-  sagas: [publish],
+  workflows: [publish],
   schedules: [schedule('tick', { cron: '* * * * * *' }, () => void ran.add('schedule'))],
   handlers: {
-    async open({ input, jobs, sagas }) {
+    async open({ input, jobs, workflows }) {
       for (const each of declared) await jobs.enqueue(each, input)
-      await sagas.start(publish, input)
+      await workflows.start(publish, input)
     },
   },
 })

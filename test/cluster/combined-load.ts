@@ -60,7 +60,7 @@ export class CombinedLoad implements Databases {
     return (await Promise.all(shards.map(([, name]) => query(node, name, text)))).flat()
   }
 
-  /** Waits until a tenant has completed a saga with its job, and has read its projection. */
+  /** Waits until a tenant has completed a workflow with its job, and has read its projection. */
   async waitForProgress(): Promise<void> {
     const sinceMs = nowMs()
     const hasRead = () =>

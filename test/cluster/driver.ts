@@ -138,7 +138,7 @@ class Run {
       waitUntil('every instance writes', () => this.#haveAppended([...front, ...bank], sinceMs)),
       ...(['transfer', 'order', 'restock'] as const).map(waitForAcknowledgment),
       ...RECORDERS.map((name) => waitForRow(name, 'line')),
-      // A sale needs the whole checkout saga, and then an event.
+      // A sale needs the whole checkout workflow, and then an event.
       waitForRow('ledger', `entries where kind = 'sale'`),
     ])
   }

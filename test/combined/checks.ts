@@ -14,7 +14,7 @@ export type ReadRows = (
 const depositsOf = ({ deposits }: Tenant) => deposits.map((cents, n) => `deposit-${n} ${cents}`)
 
 interface CheckOptions {
-  readonly maySagasBeCanceled: boolean
+  readonly mayWorkflowsBeCanceled: boolean
   /** If true, the rows of other tenants are left out. */
   readonly hasOtherTenants?: boolean
 }
@@ -23,7 +23,7 @@ interface CheckOptions {
 export async function assertNothingLostOrLeaked(
   read: ReadRows,
   tenants: readonly Tenant[],
-  { maySagasBeCanceled, hasOtherTenants = false }: CheckOptions,
+  { mayWorkflowsBeCanceled, hasOtherTenants = false }: CheckOptions,
 ): Promise<void> {
   const readLines = async (service: string, table: string, columns: string): Promise<string[]> => {
     const rows = await read(
@@ -54,7 +54,7 @@ export async function assertNothingLostOrLeaked(
   const payoutsOf = ({ name, payouts }: Tenant) =>
     payouts.map((cents, n) => {
       const id = `payout-${n}`
-      const isCanceled = maySagasBeCanceled && statuses.includes(`${name} ${id} failed`)
+      const isCanceled = mayWorkflowsBeCanceled && statuses.includes(`${name} ${id} failed`)
       const isHeld = !isCanceled || holds.includes(`${name} ${id}`)
       return { id, cents, isHeld, isPaid: !isCanceled && id !== DECLINED_ID }
     })

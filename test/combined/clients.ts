@@ -104,5 +104,5 @@ export async function assertSettled(
   { read }: Databases,
   tenants: readonly Tenant[],
 ): Promise<void> {
-  await assertNothingLostOrLeaked(read, tenants, { maySagasBeCanceled: false })
+  await assertNothingLostOrLeaked(read, tenants, { mayWorkflowsBeCanceled: false })
 }

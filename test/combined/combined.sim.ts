@@ -16,7 +16,7 @@ const reader =
 interface Size {
   /** The hostile tenant's deposits and payouts before the first round. */
   readonly backlog: number
-  /** The rounds of each honest tenant. The saga of the second round is compensated. */
+  /** The rounds of each honest tenant. The workflow of the second round is compensated. */
   readonly rounds: number
 }
 
@@ -36,7 +36,7 @@ export const scenario: Scenario = {
   workload: (w) => runWorkload(w, FULL_SIZE),
   eventually: {
     'nothing is lost or leaked': (context) =>
-      assertNothingLostOrLeaked(reader(context), tenants, { maySagasBeCanceled: true }),
+      assertNothingLostOrLeaked(reader(context), tenants, { mayWorkflowsBeCanceled: true }),
     'background work has run once': (context) => assertBackgroundWorkRanOnce(reader(context)),
   },
   allow: {

@@ -90,7 +90,7 @@ export const ledger = contract(
 
 export const reports = contract('reports', {}, { principal })
 
-/** Events and saga steps of a frozen tenant fail. Only the hostile tenant freezes itself. */
+/** Events and workflow steps of a frozen tenant fail. Only the hostile tenant freezes itself. */
 export async function isFrozen(tx: SqlExecutor): Promise<boolean> {
   return (await tx.query('select from frozen')).rowCount > 0
 }

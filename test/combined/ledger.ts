@@ -1,5 +1,5 @@
 /**
- * The ledger: read replicas, a stream that it offers to followers, and the steps of the wallets' saga.
+ * The ledger: read replicas, a stream that it offers to followers, and the steps of the wallets' workflow.
  */
 import {
   requirePrincipal,
@@ -28,7 +28,7 @@ const RETRY = { maxAttempts: 1_000, maxDelay: '5s' } as const
 /** The subscriber does not book this deposit, so the reconciliation must. */
 export const FORGOTTEN_ID = 'deposit-0'
 
-/** The ledger declines this payout, so its saga must release the hold. */
+/** The ledger declines this payout, so its workflow must release the hold. */
 export const DECLINED_ID = 'payout-1'
 
 const account = stream('account', {

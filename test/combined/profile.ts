@@ -9,5 +9,5 @@ export const durability = profile === 'quorum' ? 'quorum' : 'server'
 
 /** The soak test needs its tables to level off within minutes. */
 export const retention = profile === 'soak' ? '4m' : '7d'
-export const sagaTimeout = profile === 'soak' ? '3m' : '24h'
+export const workflowTimeout = profile === 'soak' ? '3m' : '24h'
 export const approvalTimeout = profile === 'soak' ? '2m' : '1h'

@@ -3,7 +3,7 @@
  * together. Add each new feature to it, with a step in `tenants.ts` and a check in `checks.ts`.
  *
  * ```text
- *  wallets (two shards) ──saga: hold, settle──▶ ledger (read replicas) ◀──follower── reports
+ *  wallets (two shards) ──workflow: hold, settle──▶ ledger (read replicas) ◀──follower── reports
  *     ▲                 ~~changed, deposited~~▶   ▲                                    │
  *     └────────────────────── reconciliation ─────┴────────────────────────────────────┘
  * ```

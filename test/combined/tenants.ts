@@ -2,7 +2,7 @@
  * The tenants of the combined system. They use its public routes, check each response, and remember
  * what was acknowledged.
  *
- * All tenants use the same user ID, record IDs, stream IDs, saga IDs and idempotency keys. Only their
+ * All tenants use the same user ID, record IDs, stream IDs, workflow IDs and idempotency keys. Only their
  * amounts differ, so a response or a row that mixes two tenants is wrong in a visible way.
  */
 import assert from 'node:assert/strict'
@@ -79,7 +79,7 @@ export class Tenant {
     })
 
     let balance = 0
-    await this.#until('its saga ends', async () => {
+    await this.#until('its workflow ends', async () => {
       const { deposits, payouts } = await this.#get<Overview>('wallets', '/overview')
       assert.deepEqual(deposits, this.deposits, `${this.name} reads its deposits`)
       const paid = this.payouts.filter((_, index) => payouts[`payout-${index}`] === 'paid')
@@ -110,7 +110,7 @@ export class Tenant {
     )
   }
 
-  /** While a tenant is frozen, its events fail, and its sagas are slow and then fail at a call. */
+  /** While a tenant is frozen, its events fail, and its workflows are slow and then fail at a call. */
   async setFrozen(isFrozen: boolean): Promise<void> {
     for (const service of ['wallets', 'ledger'])
       await this.#send(service, {
@@ -193,7 +193,7 @@ export function createTenants(driver: Driver, suffix = ''): Tenants {
 }
 
 /**
- * Lets the hostile tenant pile up failing events and sagas, and runs the honest tenants' rounds
+ * Lets the hostile tenant pile up failing events and workflows, and runs the honest tenants' rounds
  * behind them. The hostile work keeps failing until the last round has ended, so no round can end by
  * waiting for it.
  */

@@ -1,5 +1,5 @@
 /**
- * The wallets: sharded by tenant, with a stream, a projection, a saga, jobs, a delayed event and a schedule.
+ * The wallets: sharded by tenant, with a stream, a projection, a workflow, jobs, a delayed event and a schedule.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
@@ -8,7 +8,7 @@ import {
   type Projection,
   projection,
   requirePrincipal,
-  saga,
+  workflow,
   scatterGather,
   schedule,
   type Service,
@@ -32,7 +32,7 @@ import {
   TENANT_ROLE,
   wallets,
 } from './contracts.ts'
-import { approvalTimeout, durability, retention, sagaTimeout } from './profile.ts'
+import { approvalTimeout, durability, retention, workflowTimeout } from './profile.ts'
 
 export const TABLES = [
   'deposit',
@@ -102,13 +102,13 @@ const receipt = job(wallets, database, {
   },
 })
 
-const payout = saga(wallets, database, {
+const payout = workflow(wallets, database, {
   name: 'payout',
   state: OwnedAmount,
   id: ({ id }) => id,
   shardBy: ({ state }) => state.tenant,
   retry: { maxDelay: '2s' },
-  timeout: sagaTimeout,
+  timeout: workflowTimeout,
   retention,
   steps: (steps) =>
     steps
@@ -192,7 +192,7 @@ export function declareWallets(release: Release): Service {
     },
     streams: [wallet],
     projections: release === 1 ? [balances(1)] : [balances(1), balances(2)],
-    sagas: [payout],
+    workflows: [payout],
     jobs: [receipt],
     schedules: release === 1 ? [] : [tick],
     subscriptions: [
@@ -215,9 +215,9 @@ export function declareWallets(release: Release): Service {
         emit.reminded(reminder, { delay: '2s', cancelId: data.id })
         await jobs.enqueue(receipt, reminder)
       },
-      async payOut({ tx, sagas, principal, input }) {
+      async payOut({ tx, workflows, principal, input }) {
         tx.defer(`insert into payout (id, status) values ($1, 'pending')`, [input.id])
-        await sagas.start(payout, { ...input, tenant: requirePrincipal(principal).tenant })
+        await workflows.start(payout, { ...input, tenant: requirePrincipal(principal).tenant })
       },
       async freeze({ tx, input }) {
         await setFrozen(tx, input)

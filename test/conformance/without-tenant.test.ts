@@ -22,7 +22,7 @@ import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { eventually } from '../features/sagas/rig.ts'
+import { eventually } from '../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 const role = 'notes_tenant'

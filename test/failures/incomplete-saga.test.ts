@@ -67,7 +67,7 @@ test('a checkout in memory leaves money or stock behind when a process crashes',
   assert.ok(violations.some(({ check }) => check === NOTHING_LEFT))
 })
 
-test('a saga continues after a crash, and leaves nothing behind', async () => {
+test('a workflow continues after a crash, and leaves nothing behind', async () => {
   const seeds = byLevel({ push: [FAILING_SEED], full: [1, 2, 3, 4, 5] })
   const { violations, faultsFired, paid } = await simulateCrashes(market, seeds)
 

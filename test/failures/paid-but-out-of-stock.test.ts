@@ -47,13 +47,13 @@ async function sellTruffles(system: System): Promise<Record<'charges' | 'outcome
   return { charges, outcomes }
 }
 
-test('a saga that relies on its reservation takes money for four of three truffles', async () => {
+test('a workflow that relies on its reservation takes money for four of three truffles', async () => {
   const { charges } = await sellTruffles(unconfirmedCheckout)
 
   assert.deepEqual(charges, ['1 captured', '3 captured'])
 })
 
-test('a saga that confirms the stock before its pivot voids the late authorization', async () => {
+test('a workflow that confirms the stock before its pivot voids the late authorization', async () => {
   const { charges, outcomes } = await sellTruffles(market)
 
   assert.deepEqual(charges, ['1 captured', '3 voided'])

@@ -47,7 +47,7 @@ async function captureOrder(settings: Readonly<Record<string, string>>) {
     signal: new AbortController().signal,
     onAcknowledged: (order) => (orderId = order.orderId),
   })
-  // Payments calls the provider only after the saga has called inventory and then payments.
+  // Payments calls the provider only after the workflow has called inventory and then payments.
   await eventually('the order has spread', () => active.has('payments'))
   return { orderId, captured: proxies.map(({ proxy }) => proxy.captured()).join('') }
 }

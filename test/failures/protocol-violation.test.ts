@@ -15,7 +15,7 @@ import { loseConnection } from '../support/scripted-server.ts'
 
 const toLoyalty = edge(loyalty, { only: 'all', deadline: '1s' })
 
-/** Redeems 30 of 100 points, refunds them as a saga would, and returns the final balance. */
+/** Redeems 30 of 100 points, refunds them as a workflow would, and returns the final balance. */
 async function redeemAndRefund(
   mistake: Mistake | undefined,
   fault?: 'lost response' | 'late call',

@@ -60,7 +60,7 @@ test('without the trace context, the trace of an order omits the services that i
   assert.deepEqual([...new Set(called)], ['orders'])
 })
 
-test('one trace follows an order through its saga, calls, events and SQL', async () => {
+test('one trace follows an order through its workflow, calls, events and SQL', async () => {
   const { text, exported, order } = await traceOrder({ dropsContext: false })
 
   const names = new Set(order.map(({ service, name }) => `${service}: ${name}`))

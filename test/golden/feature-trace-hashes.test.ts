@@ -11,7 +11,7 @@ import { bankScenario, shardedBank } from '../dev/sim/sharded/system.ts'
 
 /** Between them, these systems use every feature. */
 const SYSTEMS = {
-  'sagas, schedules, leaders, reconciliation and replicas': () => loadTarget('examples/market'),
+  'workflows, schedules, leaders, reconciliation and replicas': () => loadTarget('examples/market'),
   'streams and projections': () => loadTarget('examples/bank'),
   'shard moves': async () => ({
     system: shardedBank,

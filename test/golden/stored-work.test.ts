@@ -22,9 +22,9 @@ const ORDERS = [
   'effect',
   'hf.inbox',
   'hf.outbox',
-  'hf.saga',
-  'hf.saga_step',
-  'hf.saga_definition',
+  'hf.workflow',
+  'hf.workflow_step',
+  'hf.workflow_definition',
   'hf.job',
 ]
 
@@ -62,7 +62,7 @@ function load(file: string): Recording {
   const text = readFileSync(file, 'utf8')
   const shiftMs = Date.now() - 60_000 - Date.parse(JSON.parse(text).recordedAt)
   return JSON.parse(text, (key, value: unknown) => {
-    // The keys of a saga's calls depend on its start, so it gets a later timeout instead.
+    // The keys of a workflow's calls depend on its start, so it gets a later timeout instead.
     if (key === 'started_at') return value
     if (key === 'timeoutMs') return Number(value) + Math.max(0, shiftMs)
     if (key === 'hlc')

@@ -80,10 +80,10 @@ export const authorizationMutants: readonly Mutant[] = [
   },
   {
     number: 'M57',
-    description: "starting another user's saga counts as a retry",
+    description: "starting another user's workflow counts as a retry",
     patches: [
       patch(
-        'features/sagas/client.ts',
+        'features/workflows/client.ts',
         "context->'principal'->>'id' is not distinct from $4",
         '($4::text is null or true)',
       ),

@@ -16,18 +16,18 @@ const STREAMS = 'test/features/sharding/moves/streams.test.ts'
 export const cutOverMutants: readonly Mutant[] = [
   {
     number: 'M80',
-    description: 'a cut-over stops the timers of sagas',
+    description: 'a cut-over stops the timers of workflows',
     patches: [
       patch(
         'ownership-transfer.ts',
         "await setState(tx, move, 'sealed', epochs)",
         `await setState(tx, move, 'sealed', epochs)
-  await tx.query("update hf.saga set wake_at = 'infinity' where bucket = any($1::int[]) and not is_ready and owner is null", [move.buckets])`,
+  await tx.query("update hf.workflow set wake_at = 'infinity' where bucket = any($1::int[]) and not is_ready and owner is null", [move.buckets])`,
       ),
     ],
     killedBy: {
       file: PENDING,
-      test: 'a saga keeps its timer through a cut-over that fails and one that completes',
+      test: 'a workflow keeps its timer through a cut-over that fails and one that completes',
     },
   },
   {

@@ -11,7 +11,7 @@ import { leaseMutants } from './lease-mutants.ts'
 import { replicaMutants } from './replica-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
 import { reconciliationMutants } from './reconciliation-mutants.ts'
-import { sagaMutants } from './saga-mutants.ts'
+import { workflowMutants } from './workflow-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { tenancyMutants } from './tenancy-mutants.ts'
 
@@ -391,7 +391,7 @@ function totalBytes(`,
   },
   ...leaseMutants,
   ...replicaMutants,
-  ...sagaMutants,
+  ...workflowMutants,
   ...moveMutants,
   ...tenancyMutants,
   ...authorizationMutants,

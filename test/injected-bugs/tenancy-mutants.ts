@@ -95,17 +95,17 @@ export const tenancyMutants: readonly Mutant[] = [
   },
   {
     number: 'M46',
-    description: "an event's payload chooses the tenant of the saga that it signals",
+    description: "an event's payload chooses the tenant of the workflow that it signals",
     patches: [
       patch(
-        'features/sagas/runtime.ts',
+        'features/workflows/runtime.ts',
         'ownTenant ?? signal.tenant?.(payload as never)',
         'signal.tenant?.(payload as never) ?? ownTenant',
       ),
     ],
     killedBy: {
       file: TENANTS,
-      test: "C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's saga",
+      test: "C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's workflow",
     },
   },
   {

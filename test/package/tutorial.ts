@@ -57,7 +57,7 @@ function applyHunk(file: string, hunk: string): string {
   return parts.join(after)
 }
 
-/** Repeats each request while the server restarts or a saga runs. All of them are idempotent. */
+/** Repeats each request while the server restarts or a workflow runs. All of them are idempotent. */
 async function sendRequests(project: Project, { text }: Block, origin = ''): Promise<void> {
   for (const line of text.replaceAll('\\\n', '').trim().split('\n')) {
     const [command = '', expected] = line.replace('localhost:4000', origin).split(/\s+# /)

@@ -121,7 +121,7 @@ export class Run {
   async #checkAndDelete(group: readonly Tenant[]): Promise<void> {
     const { read } = this.#deployment.databases
     await sleep(CHECK_DELAY_MS)
-    const options = { maySagasBeCanceled: false, hasOtherTenants: true }
+    const options = { mayWorkflowsBeCanceled: false, hasOtherTenants: true }
     // The reconciliation can book a deposit before its event arrives, which would then book it again.
     const pending = `select event from (select outbox::text from hf.outbox union all select waiting_event::text from hf.waiting_event)
       as events(event) where event ~ '(${group.map(({ name }) => name).join('|')})\\M'`

@@ -15,7 +15,7 @@ import { fromPg, fromPglite } from '../../packages/holdfast/src/adapters/sql-cli
 import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../packages/holdfast/src/db/schema.ts'
-import { SAGA_MIGRATIONS } from '../../packages/holdfast/src/features/sagas/tables.ts'
+import { WORKFLOW_MIGRATIONS } from '../../packages/holdfast/src/features/workflows/tables.ts'
 import { openTemplate } from './pglite-template.ts'
 
 /** A client library and its transaction API. */
@@ -147,7 +147,7 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 async function createMigratedPglite(): Promise<PGlite> {
   const pglite = await PGlite.create({ loadDataDir: await openTemplate() })
   await pglite.exec(
-    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...SAGA_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
+    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
   )
   return pglite
 }

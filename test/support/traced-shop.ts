@@ -9,7 +9,7 @@ import {
   event,
   leader,
   query,
-  saga,
+  workflow,
   schedule,
   service,
   sql,
@@ -41,7 +41,7 @@ export const shop = contract('shop', {
 const toStock = edge(stock, { only: 'all', deadline: '2s' })
 
 /** Waits for three days, and is then compensated if the ID starts with `bad`. */
-const ship = saga(shop, database, {
+const ship = workflow(shop, database, {
   name: 'ship',
   state: Item,
   id: ({ id }) => id,
@@ -54,14 +54,14 @@ const ship = saga(shop, database, {
       })
       .sleep('wait', '3d')
       .local('finish', ({ state, emit, abort, log }) => {
-        log.info('saga step')
+        log.info('workflow step')
         return state.id.startsWith('bad') ? abort('bad') : emit.shipped(state)
       }),
 })
 
 const shopService = service(shop, database, {
   uses: [toStock],
-  sagas: [ship],
+  workflows: [ship],
   authorize: { place: 'anyone' },
   handlers: {
     place: withPrepare(
@@ -69,11 +69,11 @@ const shopService = service(shop, database, {
         log.info('prepare')
         await call(toStock.count, input)
       },
-      async ({ tx, input, emit, sagas, log }) => {
+      async ({ tx, input, emit, workflows, log }) => {
         await tx.query(`select $1::text, 'private literal'`, ['private parameter'])
         log.info('command', { id: input.id })
         emit.placed(input)
-        await sagas.start(ship, input)
+        await workflows.start(ship, input)
       },
     ),
   },

@@ -21,7 +21,7 @@ titleTemplate: false
 hero:
   name: Holdfast
   text: Backends that do not lose work or do it twice
-  tagline: Write TypeScript handlers and SQL. Holdfast adds safe retries, reliable events and sagas on PostgreSQL, and tests your code against crashes and lost messages.
+  tagline: Write TypeScript handlers and SQL. Holdfast adds safe retries, reliable events and workflows on PostgreSQL, and tests your code against crashes and lost messages.
   actions:
     - { theme: brand, text: Start the tutorial, link: /start/tutorial }
     - { theme: alt, text: Concepts, link: /start/concepts }

@@ -16,7 +16,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Build: inFolder(
     'build',
-    'services http-api files live-updates call-edge event-edge background-work jobs work-queue sagas compensation schedules leaders dependencies external-services openapi-import other-languages serialization',
+    'services http-api files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services openapi-import other-languages serialization',
   ),
   Test: inFolder(
     'test',

@@ -155,7 +155,7 @@ const ONE_VERSION = new RegExp(
     'leaders/rounds',
     'reconciliation/million-rows',
     'regressions/(idle-connections-kept|restore)',
-    'sagas/operators',
+    'workflows/operators',
     'sharding/moves/(held|streams)',
   ].join('|'),
 )

@@ -1,4 +1,4 @@
-import { edge, saga, service, sql, subscribe } from 'holdfast'
+import { edge, workflow, service, sql, subscribe } from 'holdfast'
 import { shelves } from '../kiosk/contract.ts'
 import { loyalty } from '../loyalty/contract.ts'
 import { Order, orders } from './contract.ts'
@@ -8,7 +8,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 // Nothing here depends on the language of `loyalty`.
 const toLoyalty = edge(loyalty, { only: ['redeem', 'refund'], deadline: '5s' })
 
-const checkout = saga(orders, database, {
+const checkout = workflow(orders, database, {
   name: 'checkout',
   state: Order,
   id: (order) => order.orderId,
@@ -34,7 +34,7 @@ const checkout = saga(orders, database, {
 
 export const ordersService = service(orders, database, {
   uses: [toLoyalty],
-  sagas: [checkout],
+  workflows: [checkout],
   subscriptions: [
     subscribe(shelves.restocked, async ({ tx, event }) => {
       await tx.query(
@@ -44,8 +44,8 @@ export const ordersService = service(orders, database, {
     }),
   ],
   handlers: {
-    place: async ({ input, sagas }) => {
-      await sagas.start(checkout, input)
+    place: async ({ input, workflows }) => {
+      await workflows.start(checkout, input)
     },
   },
 })

@@ -1,10 +1,10 @@
 /**
- * The checkout saga: an order ends paid with its stock sold, or rejected with everything undone.
+ * The checkout workflow: an order ends paid with its stock sold, or rejected with everything undone.
  *
  * Capturing the money is the pivot. A failure up to that point compensates the earlier steps in
- * reverse order. After it, the saga only moves forward.
+ * reverse order. After it, the workflow only moves forward.
  */
-import { edge, saga } from 'holdfast'
+import { edge, workflow } from 'holdfast'
 import { z } from 'zod'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
@@ -17,7 +17,7 @@ export const stock = edge(inventory, {
 })
 export const card = edge(payments, { only: ['authorize', 'void', 'capture'], deadline: '6s' })
 
-export const checkout = saga(orders, database, {
+export const checkout = workflow(orders, database, {
   name: 'checkout',
   state: Order.extend({ chargeId: z.string().default('') }),
   id: (order) => order.orderId,

@@ -1,5 +1,5 @@
 /**
- * The database of the orders service, which its handlers and its saga share.
+ * The database of the orders service, which its handlers and its workflow share.
  */
 import { kysely } from 'holdfast/kysely'
 import type { Generated } from 'kysely'

@@ -1,7 +1,7 @@
 /**
  * The orders service: accepts orders from signed-in customers and runs their checkout.
  *
- * It responds as soon as the order and its saga are committed, without waiting for other services.
+ * It responds as soon as the order and its workflow are committed, without waiting for other services.
  */
 import { requirePrincipal, service } from 'holdfast'
 import { authenticate } from '../user.ts'
@@ -11,7 +11,7 @@ import { database } from './database.ts'
 
 export const ordersService = service(orders, database, {
   uses: [stock, card],
-  sagas: [checkout],
+  workflows: [checkout],
   authenticate,
   authorize: { place: 'authenticated', get: 'authenticated' },
   objectives: {
@@ -20,7 +20,7 @@ export const ordersService = service(orders, database, {
   },
 
   handlers: {
-    place: async ({ tx, input, principal, sagas, emit, refuse, log }) => {
+    place: async ({ tx, input, principal, workflows, emit, refuse, log }) => {
       const price = await tx
         .selectFrom('prices')
         .select('cents')
@@ -35,7 +35,7 @@ export const ordersService = service(orders, database, {
         .insertInto('orders')
         .values({ order_id: orderId, customer_id: customerId, ...item })
         .execute()
-      await sagas.start(checkout, { orderId, ...item })
+      await workflows.start(checkout, { orderId, ...item })
       emit.placed({ orderId, customerId })
       log.info('order placed', { orderId, ...item })
       return { orderId, status: 'pending' }

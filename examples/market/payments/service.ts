@@ -3,7 +3,7 @@
  *
  * Each prepare phase calls the provider before the transaction begins, so a slow provider holds no
  * locks. If the call fails or its outcome is unknown, the phase throws and nothing is written. The
- * saga then retries, and the provider recognizes the repeated call by its idempotency key.
+ * workflow then retries, and the provider recognizes the repeated call by its idempotency key.
  */
 import { edge, type Outcome, requirePrincipal, service, withPrepare } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
@@ -39,7 +39,7 @@ export const paymentsService = service(payments, database, {
   handlers: {
     authorize: withPrepare(
       async ({ input, call }) => known(await call.outcome(providerEdge.authorize, input)),
-      // The principal is the customer whose request started the saga.
+      // The principal is the customer whose request started the workflow.
       async ({ tx, input, principal, prepared, refuse, log }) => {
         if (prepared.kind === 'refused') {
           log.warn('card declined', { orderId: input.orderId })

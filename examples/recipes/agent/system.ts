@@ -1,7 +1,7 @@
 /**
  * A loop of up to 200 calls to a model's SDK, which waits for a person whenever the model asks it to.
  */
-import { command, contract, dependency, event, saga, service, sql, system } from 'holdfast'
+import { command, contract, dependency, event, workflow, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Task = z.object({ id: z.string() })
@@ -28,8 +28,8 @@ export const model = dependency('model', () => ({
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
-// The history is in a table, because each step rewrites the saga's state.
-const task = saga(agent, database, {
+// The history is in a table, because each step rewrites the workflow's state.
+const task = workflow(agent, database, {
   name: 'task',
   state: Task.extend({ next: Next.default('continue') }),
   id: ({ id }) => id,
@@ -56,9 +56,9 @@ const task = saga(agent, database, {
 
 const agentService = service(agent, database, {
   dependencies: [model],
-  sagas: [task],
+  workflows: [task],
   handlers: {
-    start: async ({ sagas, input }) => void (await sagas.start(task, input)),
+    start: async ({ workflows, input }) => void (await workflows.start(task, input)),
     approve: ({ emit, input }) => emit.approved(input),
   },
 })

@@ -1,7 +1,7 @@
 /**
  * A batch of any size: one job for each row, ten at a time, and an event when all have ended.
  */
-import { command, contract, dependency, event, job, saga, service, sql, system } from 'holdfast'
+import { command, contract, dependency, event, job, workflow, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Campaign = z.object({ id: z.string() })
@@ -27,7 +27,7 @@ const deliver = job(newsletter, database, {
   },
 })
 
-const campaign = saga(newsletter, database, {
+const campaign = workflow(newsletter, database, {
   name: 'campaign',
   state: Campaign.extend({ bounced: z.int().default(0) }),
   id: ({ id }) => id,
@@ -48,8 +48,8 @@ const campaign = saga(newsletter, database, {
 const newsletterService = service(newsletter, database, {
   dependencies: [mailer],
   jobs: [deliver],
-  sagas: [campaign],
-  handlers: { send: async ({ sagas, input }) => void (await sagas.start(campaign, input)) },
+  workflows: [campaign],
+  handlers: { send: async ({ workflows, input }) => void (await workflows.start(campaign, input)) },
 })
 
 export const recipe = system('batch', { services: [newsletterService] })

@@ -1,7 +1,7 @@
 /**
  * A subscription that is charged at once, and then on the first of each month until it is canceled.
  */
-import { command, contract, dependency, saga, service, sql, system } from 'holdfast'
+import { command, contract, dependency, workflow, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Subscription = z.object({ id: z.string(), cents: z.int() })
@@ -22,7 +22,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const nextMonth = (at: Date): Date => new Date(Date.UTC(at.getUTCFullYear(), at.getUTCMonth() + 1))
 
-const subscription = saga(billing, database, {
+const subscription = workflow(billing, database, {
   name: 'subscription',
   state: Subscription.extend({ dueAt: z.date() }),
   id: ({ id }) => id,
@@ -43,11 +43,11 @@ const subscription = saga(billing, database, {
 
 const billingService = service(billing, database, {
   dependencies: [payments],
-  sagas: [subscription],
+  workflows: [subscription],
   handlers: {
-    subscribe: async ({ sagas, input }) =>
-      void (await sagas.start(subscription, { ...input, dueAt: new Date() })),
-    cancel: async ({ sagas, input }) => void (await sagas.cancel(subscription, input.id)),
+    subscribe: async ({ workflows, input }) =>
+      void (await workflows.start(subscription, { ...input, dueAt: new Date() })),
+    cancel: async ({ workflows, input }) => void (await workflows.cancel(subscription, input.id)),
   },
 })
 

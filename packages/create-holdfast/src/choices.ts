@@ -19,7 +19,7 @@ export interface Flags {
 /** Creates the `create-holdfast` command. */
 export function createCommand(): Command {
   return new Command('create-holdfast')
-    .description('Create a Holdfast project with two services, a saga, tests and a simulation.')
+    .description('Create a Holdfast project with two services, a workflow, tests and a simulation.')
     .argument('[folder]', 'a new or empty folder, whose name becomes the name of the project')
     .addOption(
       new Option('--db <client>', 'how handlers query (default: sql)').choices(DATABASE_CLIENTS),

@@ -4,7 +4,7 @@
 export {
   checkThresholds,
   findBreakingChanges,
-  findSagaConflicts,
+  findWorkflowConflicts,
   diffMaps,
   toJson,
   buildMap,
@@ -21,7 +21,7 @@ export {
   type Thresholds,
   type MapOptions,
   type Observation,
-  type SagaConflict,
+  type WorkflowConflict,
   type Severity,
   type SvgOptions,
   type SystemMap,

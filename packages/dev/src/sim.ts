@@ -42,9 +42,9 @@ export type {
   CaseCoverage,
   JobCase,
   JobCommitCoverage,
-  SagaCase,
-  SagaCaseCoverage,
-  SagaStepCoverage,
+  WorkflowCase,
+  WorkflowCaseCoverage,
+  WorkflowStepCoverage,
   Violation,
   ViolationKind,
 } from './sim/index.ts'

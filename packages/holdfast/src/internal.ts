@@ -40,7 +40,7 @@ export {
   type Random,
   randomHex,
   randomInteger,
-  type SagaAttempt,
+  type WorkflowAttempt,
   sleep,
   type SpanIds,
   TimedSignal,
@@ -136,10 +136,10 @@ export {
   routeShape,
   type RowMode,
   type Rows,
-  type Saga,
-  sagaOperations,
+  type Workflow,
+  workflowOperations,
   type QueueLimit,
-  type SagaStep,
+  type WorkflowStep,
   type Schedule,
   scheduleOperation,
   type Schema,
@@ -293,7 +293,7 @@ export {
   prometheusName,
   type ServiceSnapshot,
 } from './host/metrics/index.ts'
-export { FEATURES, type OperationResults, SAGA_STATUSES } from './features/index.ts'
+export { FEATURES, type OperationResults, WORKFLOW_STATUSES } from './features/index.ts'
 export { PARKED_BY_CRASHES } from './execution/work/index.ts'
 export { JOB_SIMULATOR_SQL } from './features/jobs/index.ts'
 export {
@@ -303,7 +303,7 @@ export {
   findIncompatibilities,
   ON_COMPENSATED,
   REPEAT_WHILE,
-} from './features/sagas/index.ts'
+} from './features/workflows/index.ts'
 export { rebuildProjection, STORED_EVENTS } from './features/event-sourcing/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export {

@@ -83,4 +83,4 @@ export type {
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './events/index.ts'
 export type { IncomingRequest, Network, World } from './base/world/index.ts'
-export { getSaga, startSaga } from './features/sagas/index.ts'
+export { getWorkflow, startWorkflow } from './features/workflows/index.ts'

@@ -16,7 +16,7 @@ import {
 import { Deadline } from '../../../packages/holdfast/src/base/time/index.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
-import { sagaHooks } from '../../../packages/holdfast/src/features/sagas/hooks.ts'
+import { workflowHooks } from '../../../packages/holdfast/src/features/workflows/hooks.ts'
 import { bearer, startHarness } from './harness.ts'
 
 const principal = z.object({ id: z.string() })
@@ -30,9 +30,9 @@ const authenticate = apiKey({ toPrincipal: ({ credential }) => ({ id: credential
 
 const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
 
-/** Each function returns the user for whom the saga runtime would act, instead of its result. */
+/** Each function returns the user for whom the workflow runtime would act, instead of its result. */
 const report = async (): Promise<never> => observe() as never
-const sagas = sagaHooks({
+const workflows = workflowHooks({
   inTransaction: () => ({ list: report, get: report, start: report, cancel: report }),
   outsideTransaction: () => ({ list: report, get: report, wait: report }),
   signal: report,
@@ -77,25 +77,25 @@ test('every function of a command and of a query acts for its own user', async (
             read: await context.read(observe),
             call: await context.call(toBack.who, {}),
             outcome: Reflect.get(await context.call.outcome(toBack.who, {}), 'value'),
-            early: await context.sagas.get(ANY, ''),
-            wait: await context.sagas.wait(ANY, ''),
+            early: await context.workflows.get(ANY, ''),
+            wait: await context.workflows.wait(ANY, ''),
           })),
         async (context) =>
           inQueue(world, async () => {
             context.emit.saved(null)
             return {
               ...context.prepared,
-              get: await context.sagas.get(ANY, ''),
-              start: await context.sagas.start(ANY, ANY),
-              cancel: await context.sagas.cancel(ANY, ''),
+              get: await context.workflows.get(ANY, ''),
+              start: await context.workflows.start(ANY, ANY),
+              cancel: await context.workflows.cancel(ANY, ''),
             }
           }),
       ),
-      show: async (context) => inQueue(world, async () => context.sagas.get(ANY, '')),
+      show: async (context) => inQueue(world, async () => context.workflows.get(ANY, '')),
     },
   })
   const { send } = await startHarness(world, [frontService, backService], {
-    hooks: [sagas],
+    hooks: [workflows],
     database,
   })
 

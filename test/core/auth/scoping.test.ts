@@ -216,7 +216,7 @@ for (const engine of engines) {
     assert.deepEqual(perTenant, ['ada 1', 'ada 1', 'ben 2'])
     assert.equal((await running.sendInternal('POST /front/shared', asAda)).text, '"ada 3"')
     assert.equal((await running.sendInternal('POST /front/shared')).text, '"ada 3"')
-    // A subscription or saga that acts for the user shares the user's key, and no one else does.
+    // A subscription or workflow that acts for the user shares the user's key, and no one else does.
     assert.deepEqual(await sendAs(running, 'POST /derived', ['', 'a/ada']), [
       'undefined 4',
       'ada 5',

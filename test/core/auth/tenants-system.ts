@@ -1,5 +1,5 @@
 /**
- * A multi-tenant system with a saga, on real servers. `sales` has `tenancy` and runs the saga,
+ * A multi-tenant system with a workflow, on real servers. `sales` has `tenancy` and runs the workflow,
  * `stock` declares a principal, and `mail` does not.
  */
 import assert from 'node:assert/strict'
@@ -11,9 +11,9 @@ import {
   edge,
   event,
   type Principal,
-  saga,
-  type SagaWaiter,
-  type SagaWriter,
+  workflow,
+  type WorkflowWaiter,
+  type WorkflowWriter,
   service,
   sql,
   type SqlExecutor,
@@ -35,7 +35,7 @@ import {
   nodeRandom,
   nodeTimers,
 } from '../../../packages/holdfast/src/base/world/index.ts'
-import { eventually } from '../../features/sagas/rig.ts'
+import { eventually } from '../../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 
 const User = z.object({ id: z.string(), tenant: z.string().optional() })
@@ -94,7 +94,7 @@ async function readNotes(tx: SqlExecutor): Promise<string> {
 }
 
 /** Reserves, and waits for a decision. */
-export const order = saga(sales, database, {
+export const order = workflow(sales, database, {
   name: 'order',
   state: Order.extend({ savedFor: z.string().optional() }),
   id: ({ id }) => id,
@@ -127,9 +127,9 @@ export const order = saga(sales, database, {
 
 /** The two phases of one request to `sales`. */
 export interface Work {
-  readonly prepare?: (sagas: SagaWaiter) => unknown
+  readonly prepare?: (workflows: WorkflowWaiter) => unknown
   readonly run?: (context: {
-    sagas: SagaWriter
+    workflows: WorkflowWriter
     emit: Emit<typeof sales>
     tx: SqlExecutor
   }) => unknown
@@ -144,14 +144,14 @@ function declareSales(works: readonly Work[], hasJobs: boolean) {
     authorize: { run: 'anyone' },
     tenancy: {
       role: 'notes_tenant',
-      withoutTenant: ['run', 'saga:order', ...(hasJobs ? ['schedule:sweep', 'leader:watch'] : [])],
+      withoutTenant: ['run', 'workflow:order', ...(hasJobs ? ['schedule:sweep', 'leader:watch'] : [])],
     },
     dependencies: [recorder],
     uses: [items, self],
-    sagas: [order],
+    workflows: [order],
     handlers: {
       run: withPrepare(
-        async ({ input, sagas }) => void (await works[input.work]?.prepare?.(sagas)),
+        async ({ input, workflows }) => void (await works[input.work]?.prepare?.(workflows)),
         async (context) => void (await works[context.input.work]?.run?.(context)),
       ),
       sweep: async ({ tx, use, principal }) =>

@@ -1,16 +1,16 @@
 /**
- * Tests principals and tenants in sagas, cancelable events, schedules, leaders and brokers.
+ * Tests principals and tenants in workflows, cancelable events, schedules, leaders and brokers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
-import { getSaga, startSaga } from 'holdfast/node'
+import { getWorkflow, startWorkflow } from 'holdfast/node'
 import {
   decodePrincipal,
   qualifyId,
   unqualifyId,
 } from '../../../packages/holdfast/src/execution/auth/index.ts'
-import { eventually } from '../../features/sagas/rig.ts'
+import { eventually } from '../../features/workflows/rig.ts'
 import { NatsCluster } from '../../support/nats-server.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { order, startTenants } from './tenants-system.ts'
@@ -18,10 +18,10 @@ import { order, startTenants } from './tenants-system.ts'
 type Shop = Awaited<ReturnType<typeof startTenants>>
 
 const start = async (shop: Shop, user: string | undefined, id = 'o1') =>
-  shop.as(user, ({ sagas }) => sagas.start(order, { id }))
+  shop.as(user, ({ workflows }) => workflows.start(order, { id }))
 
 const untilStatus = async ({ db }: Shop, tenant: string | undefined, status: string) =>
-  eventually(async () => (await getSaga(db, order, 'o1', { tenant }))?.status === status)
+  eventually(async () => (await getWorkflow(db, order, 'o1', { tenant }))?.status === status)
 
 test('N1: no two pairs of a tenant and an ID are stored alike', () => {
   const texts = ['a', 'b', '@', '/', '%', '%2F', 'a/b', '@a', '@a/b', '@/a', 'a%2Fb', '/b', 'a/']
@@ -33,7 +33,7 @@ test('N1: no two pairs of a tenant and an ID are stored alike', () => {
   for (const { id, stored } of pairs) assert.equal(unqualifyId(stored), id)
 })
 
-test("a saga's steps, calls, compensations and events run for the user who started it", async () => {
+test("a workflow's steps, calls, compensations and events run for the user who started it", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
   await shop.until('reserve o1 as ada@acme', 'stock got o1 as ada@acme', 'mail got o1 as anonymous')
@@ -44,9 +44,9 @@ test("a saga's steps, calls, compensations and events run for the user who start
   // `release` runs only if it finds the key of `reserve`, so both had the same scope.
   const lines = ['note [acme o1]', 'release o1', 'undo note', 'compensated']
   await shop.until(...lines.map((line) => `${line} as ada@acme`))
-  assert.equal((await getSaga(shop.db, order, 'o1', { tenant: 'acme' }))?.state.savedFor, 'ada')
+  assert.equal((await getWorkflow(shop.db, order, 'o1', { tenant: 'acme' }))?.state.savedFor, 'ada')
   const { rows } = await shop.db.query<{ text: string; principal: unknown }>(
-    `select saga::text as text, context->'principal' as principal from hf.saga`,
+    `select workflow::text as text, context->'principal' as principal from hf.workflow`,
   )
   assert.deepEqual(
     rows.map(({ principal }) => principal),
@@ -56,7 +56,7 @@ test("a saga's steps, calls, compensations and events run for the user who start
     assert.ok(!rows[0]?.text.includes(part))
 })
 
-test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's saga", async () => {
+test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's workflow", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
 
@@ -64,17 +64,17 @@ test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant
     for (const id of ['o1', '@acme/o1']) {
       const found: unknown[] = []
       await shop.send(user, {
-        prepare: async (sagas) =>
-          found.push(await sagas.get(order, id), await sagas.wait(order, id)),
-        run: async ({ sagas }) =>
-          found.push(await sagas.get(order, id), await sagas.cancel(order, id)),
+        prepare: async (workflows) =>
+          found.push(await workflows.get(order, id), await workflows.wait(order, id)),
+        run: async ({ workflows }) =>
+          found.push(await workflows.get(order, id), await workflows.cancel(order, id)),
       })
       assert.deepEqual(found, [undefined, undefined, undefined, 'not-found'])
     }
   }
   await shop.decide('eve@evil', { id: 'o1', tenant: 'acme', isApproved: false })
   await shop.decide(undefined, { id: '@acme/o1', isApproved: false })
-  const signaled = `select id from hf.saga where signals <> '[]' order by id collate "C"`
+  const signaled = `select id from hf.workflow where signals <> '[]' order by id collate "C"`
   await eventually(async () => (await shop.db.query(signaled)).rowCount === 2)
   assert.deepEqual((await shop.db.query(signaled)).rows, [{ id: '@/@acme/o1' }, { id: '@evil/o1' }])
   assert.deepEqual(await start(shop, 'eve@evil'), { id: 'o1', isNew: true })
@@ -86,10 +86,10 @@ test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant
   await untilStatus(shop, 'acme', 'completed')
   let status: string | undefined
   await shop.send('ben@acme', {
-    prepare: async (sagas) => (status = (await sagas.wait(order, 'o1'))?.status),
+    prepare: async (workflows) => (status = (await workflows.wait(order, 'o1'))?.status),
   })
   assert.equal(status, 'completed')
-  assert.equal(await shop.as('ben@acme', ({ sagas }) => sagas.cancel(order, 'o1')), 'too-late')
+  assert.equal(await shop.as('ben@acme', ({ workflows }) => workflows.cancel(order, 'o1')), 'too-late')
 })
 
 test('starting the same ID as another user is a conflict, with or without a tenant', async () => {
@@ -100,26 +100,26 @@ test('starting the same ID as another user is a conflict, with or without a tena
   }
 
   for (const user of ['ben@acme', 'ben', undefined]) {
-    const code = await shop.as(user, async ({ sagas }) =>
-      sagas
+    const code = await shop.as(user, async ({ workflows }) =>
+      workflows
         .start(order, { id: 'o1' })
         .catch((error: unknown) => Reflect.get(Object(error), 'code')),
     )
-    assert.equal(code, 'HF_SAGA_CONFLICT')
+    assert.equal(code, 'HF_WORKFLOW_CONFLICT')
   }
 })
 
-test('startSaga takes a principal, and stores only what the schema keeps', async () => {
+test('startWorkflow takes a principal, and stores only what the schema keeps', async () => {
   await using shop = await startTenants()
   const principal = { id: 'ada', tenant: 'acme' }
 
-  await startSaga(shop.db, order, { id: 'o1' }, { principal: { ...principal, token: 'secret' } })
+  await startWorkflow(shop.db, order, { id: 'o1' }, { principal: { ...principal, token: 'secret' } })
 
   await shop.until('reserve o1 as ada@acme')
-  const { rows } = await shop.db.query(`select context->'principal' as principal from hf.saga`)
+  const { rows } = await shop.db.query(`select context->'principal' as principal from hf.workflow`)
   assert.deepEqual(rows, [{ principal }])
-  await assert.rejects(startSaga(shop.db, order, { id: 'o2' }, { principal: { id: '' } }), {
-    code: 'HF_SAGA_INVALID',
+  await assert.rejects(startWorkflow(shop.db, order, { id: 'o2' }, { principal: { id: '' } }), {
+    code: 'HF_WORKFLOW_INVALID',
   })
 })
 

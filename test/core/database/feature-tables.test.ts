@@ -8,7 +8,7 @@ import {
   contract,
   leader,
   query,
-  saga,
+  workflow,
   schedule,
   service,
   type Service,
@@ -30,7 +30,7 @@ import {
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
-import { startSaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
+import { startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import {
   featureTablesFor,
   serviceContextOf,
@@ -49,7 +49,7 @@ const world = {
 }
 const orders = contract('orders', {})
 const db = sql({ migrations: new URL('./none/', import.meta.url) })
-const cooling = saga(orders, db, {
+const cooling = workflow(orders, db, {
   name: 'cooling',
   state: z.object({ id: z.string() }),
   id: ({ id }) => id,
@@ -57,7 +57,7 @@ const cooling = saga(orders, db, {
 })
 
 const plain = service(orders, db, { handlers: {} })
-const withSaga = service(orders, db, { handlers: {}, sagas: [cooling] })
+const withWorkflow = service(orders, db, { handlers: {}, workflows: [cooling] })
 const withSchedule = service(orders, db, {
   handlers: {},
   schedules: [schedule('report', { cron: '@yearly' }, () => {})],
@@ -138,7 +138,7 @@ for (const engine of engines) {
     assert.deepEqual(await addedBy(withLeader), ['leader', 'token_epoch'])
     assert.deepEqual(await addedBy(withReplicaQuery), ['heartbeat'])
     assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('job')))
-    assert.ok((await addedBy(withSaga)).every((name) => name.startsWith('saga')))
+    assert.ok((await addedBy(withWorkflow)).every((name) => name.startsWith('workflow')))
     assert.deepEqual(await addedBy(plain), [])
   })
 
@@ -203,7 +203,7 @@ if (engines.includes(postgres)) {
     for (const [release, file] of [
       [withSchedule, /0001_jobs\.sql/],
       [withLeader, /0001_leaders\.sql/],
-      [withSaga, /0001_sagas\.sql/],
+      [withWorkflow, /0001_workflows\.sql/],
     ] as const) {
       await assert.rejects(start(release, roles.service), {
         code: 'HF_MIGRATION_FAILED',
@@ -241,27 +241,27 @@ if (engines.includes(postgres)) {
     }
   })
 
-  test('F2: the previous release can restart while the release that adds sagas is running them', async () => {
+  test('F2: the previous release can restart while the release that adds workflows is running them', async () => {
     const roles = await openRoles()
     await migrateAs(roles.migrator, plain)
-    await migrateAs(roles.migrator, withSaga)
-    await using next = await start(withSaga, roles.service)
-    await startSaga(serviceContextOf(next).database, cooling, { id: 'a' })
+    await migrateAs(roles.migrator, withWorkflow)
+    await using next = await start(withWorkflow, roles.service)
+    await startWorkflow(serviceContextOf(next).database, cooling, { id: 'a' })
 
     await using restarted = await start(plain, roles.service)
 
     assert.equal((await restarted.inspect()).phase, 'ready')
   })
 
-  test('F1, F2: a release that removes sagas is refused until none is unfinished', async () => {
+  test('F1, F2: a release that removes workflows is refused until none is unfinished', async () => {
     const roles = await openRoles()
-    await migrateAs(roles.migrator, withSaga)
-    await using old = await start(withSaga, roles.service)
+    await migrateAs(roles.migrator, withWorkflow)
+    await using old = await start(withWorkflow, roles.service)
     const { database } = serviceContextOf(old)
-    await startSaga(database, cooling, { id: 'a' })
+    await startWorkflow(database, cooling, { id: 'a' })
 
-    await assert.rejects(start(plain, roles.service), { code: 'HF_SAGA_RELEASE_REFUSED' })
-    await database.query('delete from hf.saga')
+    await assert.rejects(start(plain, roles.service), { code: 'HF_WORKFLOW_RELEASE_REFUSED' })
+    await database.query('delete from hf.workflow')
     await using next = await start(plain, roles.service)
 
     assert.equal((await next.inspect()).phase, 'ready')

@@ -78,7 +78,7 @@ test('a healthy deployment passes every check', async () => {
     'postgres-version pass',
     'privileges pass',
     'restore pass',
-    'sagas pass',
+    'workflows pass',
     'standbys pass',
   ])
   assert.deepEqual([code, report.ok], [0, true])

@@ -129,11 +129,11 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters, stuck events and sagas, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
+test('dead letters, stuck events and workflows, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const lag = select('outboxLag', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
-  const stuck = select('sagas', { ...labels, saga: 'review', state: 'stuck' })
+  const stuck = select('workflows', { ...labels, workflow: 'review', state: 'stuck' })
   const age = select('queueAge', { ...labels, job: 'index' })
   const parked = select('jobs', { ...labels, job: 'index', state: 'parked' })
   const series = ['a', 'b'].flatMap((instance) => [
@@ -156,7 +156,7 @@ test('dead letters, stuck events and sagas, and waiting, stuck or parked jobs op
       'HoldfastJobsParked',
       'HoldfastJobsStuck',
       'HoldfastJobsWaiting',
-      'HoldfastSagasStuck',
+      'HoldfastWorkflowsStuck',
     ],
     '15m': [],
   }

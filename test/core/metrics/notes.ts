@@ -9,7 +9,7 @@ import {
   event,
   external,
   query,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -37,7 +37,7 @@ export const notes = contract('notes', {
   saved: event({ payload: Note }),
 })
 
-const review = saga(notes, database, {
+const review = workflow(notes, database, {
   name: 'review',
   state: Note,
   id: ({ id }) => id,
@@ -46,7 +46,7 @@ const review = saga(notes, database, {
 
 export const notesService = service(notes, database, {
   uses: [toSpelling],
-  sagas: [review],
+  workflows: [review],
   authorize: { save: 'anyone' },
   objectives: {
     save: { availability: 0.99, latency: { within: '1s', target: 0.99 } },

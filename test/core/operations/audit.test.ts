@@ -46,8 +46,8 @@ for (const isSharded of [false, true]) {
         })
       }
 
-      // With shards, the saga's bucket has moved.
-      const { audit } = await office.admin('sagas.show', { name: 'file', id: 'first' })
+      // With shards, the workflow's bucket has moved.
+      const { audit } = await office.admin('workflows.show', { name: 'file', id: 'first' })
       assert.deepEqual(
         audit.map(({ action }) => action),
         ['retry', 'pause', 'resume', 'cancel', 'pause', 'resume'],
@@ -76,9 +76,9 @@ test('the registry', async (t) => {
       assert.match(JSON.stringify(await office.admin(name, parameters)), /secret/)
       assert.doesNotMatch(await (await office.send(name, parameters, token)).text(), /secret/)
     }
-    const saga = { name: 'file', id: 'secret', withInputs: true }
+    const workflow = { name: 'file', id: 'secret', withInputs: true }
     assert.doesNotMatch(
-      await (await office.send('sagas.show', saga, token)).text(),
+      await (await office.send('workflows.show', workflow, token)).text(),
       /"key":"secret/,
     )
   })
@@ -86,14 +86,14 @@ test('the registry', async (t) => {
   await t.test('audits no dry run, failure or action without effect', async () => {
     assert.equal((await office.cli('dead-letters', 'redrive')).code, 0)
     assert.equal((await office.cli('projections', 'rebuild', 'totals')).code, 0)
-    assert.equal((await office.send('sagas.cancel', { name: 'file', id: 'missing' })).status, 400)
+    assert.equal((await office.send('workflows.cancel', { name: 'file', id: 'missing' })).status, 400)
     assert.equal((await office.send('deadLetters.redrive', {})).status, 400)
     assert.deepEqual(await office.admin('deadLetters.skip', { id: 'missing', reason: 'x' }), [0])
     assert.equal(await office.admin('projections.retry', { name: 'totals', version: 1 }), false)
     assert.deepEqual(await office.admin('audit.list'), [])
   })
 
-  await t.test('audits a repeated action on a saga only once', async () => {
+  await t.test('audits a repeated action on a workflow only once', async () => {
     const [one, all] = [
       { name: 'file', id: 'repeated' },
       { name: 'file', all: true },
@@ -109,8 +109,8 @@ test('the registry', async (t) => {
       ['cancel', one],
     ] as const
 
-    for (const [action, saga] of actions.flatMap((each) => [each, each]))
-      await office.admin(`sagas.${action}`, saga)
+    for (const [action, workflow] of actions.flatMap((each) => [each, each]))
+      await office.admin(`workflows.${action}`, workflow)
 
     const entries = (await office.admin('audit.list')).map(({ action }) => action)
     assert.deepEqual(entries.toSorted(), ['cancel', 'pause', 'pause', 'resume', 'resume'])
@@ -119,19 +119,19 @@ test('the registry', async (t) => {
 
   await t.test('commits no change whose entry cannot be written', async () => {
     await databases.onEachShard(`alter table hf.audit add check (reason <> 'refused')`)
-    const saga = { name: 'file', id: 'secret' }
-    assert.equal((await office.send('sagas.pause', { ...saga, reason: 'refused' })).status, 500)
-    assert.equal((await office.admin('sagas.show', saga)).isPaused, false)
+    const workflow = { name: 'file', id: 'secret' }
+    assert.equal((await office.send('workflows.pause', { ...workflow, reason: 'refused' })).status, 500)
+    assert.equal((await office.admin('workflows.show', workflow)).isPaused, false)
   })
 
   await t.test('deletes entries after 90 days, except those that a feature keeps', async () => {
-    await office.admin('sagas.pause', { name: 'file', all: true })
+    await office.admin('workflows.pause', { name: 'file', all: true })
     await office.admin('reconciliations.compare', { name: 'sales', reason: 'old' })
     await databases.onEachShard(`update hf.audit set at = at - interval '91 days'`)
     await office.admin('reconciliations.compare', { name: 'sales', reason: 'new' })
     assert.deepEqual(
       (await office.admin('audit.list')).map(({ kind, reason }) => `${kind} ${reason}`),
-      ['reconciliation new', 'saga '],
+      ['reconciliation new', 'workflow '],
     )
   })
 
@@ -143,7 +143,7 @@ test('the registry', async (t) => {
       else assert.deepEqual(await response.json(), withoutTables)
     }
     assert.deepEqual(await office.admin('audit.list', { service: 'books' }), [])
-    for (const command of ['sagas list', 'schedules list', 'projections status', 'reconcile list'])
+    for (const command of ['workflows list', 'schedules list', 'projections status', 'reconcile list'])
       assert.equal((await office.cli(...command.split(' '))).errors, '')
   })
 
@@ -165,20 +165,20 @@ test('a change by filter needs --yes, and reaches only what matches, on every sh
   const skip = 'dead-letters skip --all --edge=desk>books --reason=x'
   await eventually(async () => assert.match(await run(skip), /discard 4 dead letters/))
   await eventually(async () =>
-    assert.match(await run('sagas retry file --all --error=ink'), /retry 4 sagas/),
+    assert.match(await run('workflows retry file --all --error=ink'), /retry 4 workflows/),
   )
 
   assert.match(await run('jobs cancel scan --all'), /cancel 4 jobs/)
   assert.equal((await office.send('jobs.cancel', { name: 'scan' })).status, 400)
   assert.match(await run('jobs cancel scam --all'), /unknown job/)
-  assert.match(await run('sagas cancel file a --tenant=other'), /--tenant needs --all/)
+  assert.match(await run('workflows cancel file a --tenant=other'), /--tenant needs --all/)
   for (const filter of ['--error=paper', '--tenant=other'])
-    assert.match(await run(`sagas cancel file --all --yes ${filter}`), /no sagas match/)
+    assert.match(await run(`workflows cancel file --all --yes ${filter}`), /no workflows match/)
   assert.match(await run(`${skip} --yes --tenant=other`), /0 skipped/)
   assert.deepEqual(await office.admin('audit.list'), [])
 
   assert.match(await run(`${skip} --yes`), /4 skipped, 0 remaining/)
-  assert.equal((await run('sagas cancel file --all --yes')).match(/canceled/g)?.length, 4)
+  assert.equal((await run('workflows cancel file --all --yes')).match(/canceled/g)?.length, 4)
   const id = /--after (\S+)/.exec(await run('jobs list --limit=1'))?.[1]
   assert.equal((await run(`jobs list --after=${id}`)).match(/desk#scan/g)?.length, 3)
   assert.match(await run(`jobs cancel desk#scan ${id}`), /1 job canceled/)

@@ -31,12 +31,12 @@ function keyIn(bucket: number): string {
   return 'abcdefgh'.split('').find((key) => bucketOf(sharding, key) === bucket) ?? assert.fail()
 }
 
-const SAGA = { name: 'file', id: 'first' }
+const WORKFLOW = { name: 'file', id: 'first' }
 const EDGE = 'desk>books'
 
-const onSaga = (action: string) => (): Request => ({
-  command: ['sagas', action, SAGA.name, SAGA.id],
-  parameters: SAGA,
+const onWorkflow = (action: string) => (): Request => ({
+  command: ['workflows', action, WORKFLOW.name, WORKFLOW.id],
+  parameters: WORKFLOW,
 })
 
 const onProjection =
@@ -92,18 +92,18 @@ async function waitForBackgroundWork(office: Office): Promise<void> {
   })
 }
 
-/** The sagas and the dead letters are spread over both shards. */
+/** The workflows and the dead letters are spread over both shards. */
 export const CHANGES: readonly Change[] = [
   {
-    operation: 'sagas.retry',
-    entry: { kind: 'saga', subject: 'file first', action: 'retry' },
+    operation: 'workflows.retry',
+    entry: { kind: 'workflow', subject: 'file first', action: 'retry' },
     async request(office) {
-      await office.open(SAGA.id, keyIn(0))
+      await office.open(WORKFLOW.id, keyIn(0))
       await office.open('second', keyIn(1))
       await eventually(async () =>
-        assert.ok(((await office.admin('sagas.show', SAGA)).failingSteps[0]?.attempts ?? 0) > 0),
+        assert.ok(((await office.admin('workflows.show', WORKFLOW)).failingSteps[0]?.attempts ?? 0) > 0),
       )
-      return onSaga('retry')()
+      return onWorkflow('retry')()
     },
   },
   ...(['retry', 'cancel'] as const).map((action): Change => ({
@@ -132,22 +132,22 @@ export const CHANGES: readonly Change[] = [
     entry: { kind: 'override', subject: 'desk', action: 'clear' },
     request: () => ({ command: ['overrides', 'clear', 'desk'], parameters: { target: 'desk' } }),
   },
-  { operation: 'sagas.pause', entry: { action: 'pause' }, request: onSaga('pause') },
-  { operation: 'sagas.resume', entry: { action: 'resume' }, request: onSaga('resume') },
-  { operation: 'sagas.cancel', entry: { action: 'cancel' }, request: onSaga('cancel') },
+  { operation: 'workflows.pause', entry: { action: 'pause' }, request: onWorkflow('pause') },
+  { operation: 'workflows.resume', entry: { action: 'resume' }, request: onWorkflow('resume') },
+  { operation: 'workflows.cancel', entry: { action: 'cancel' }, request: onWorkflow('cancel') },
   {
-    operation: 'sagas.abandon',
+    operation: 'workflows.abandon',
     entry: { action: 'abandon' },
     request: () => ({
-      command: ['sagas', 'abandon', 'file', 'second'],
+      command: ['workflows', 'abandon', 'file', 'second'],
       parameters: { name: 'file', id: 'second' },
     }),
   },
   ...(['pause', 'resume'] as const).map((action): Change => ({
-    operation: `sagas.${action}`,
-    entry: { kind: 'saga', subject: 'file', action },
+    operation: `workflows.${action}`,
+    entry: { kind: 'workflow', subject: 'file', action },
     request: () => ({
-      command: ['sagas', action, 'file', '--all'],
+      command: ['workflows', action, 'file', '--all'],
       parameters: { name: 'file', all: true },
     }),
   })),

@@ -46,7 +46,7 @@ export class Office {
     this.deployment = deployment
   }
 
-  /** Starts a saga and emits an event. */
+  /** Starts a workflow and emits an event. */
   async open(id: string, key: string): Promise<void> {
     const response = await fetch(`${this.deployment.origin}/open`, {
       method: 'POST',

@@ -7,7 +7,7 @@ import { type OverrideOptions, type Scenario, simulate } from 'holdfast-dev/sim'
 import { depot, front, type Run, runs } from './system.ts'
 
 const IDS = [0, 1, 2, 3, 4, 5, 6, 7]
-const [EVENT, JOB, SAGA] = ['middle<front.submitted', 'front#print', 'front:ship']
+const [EVENT, JOB, WORKFLOW] = ['middle<front.submitted', 'front#print', 'front:ship']
 
 /** Submits the even items as ann and the odd ones as bob. Returns the runs that began under the overrides. */
 async function runUnder(
@@ -34,7 +34,7 @@ async function runUnder(
       'each effect happened once': async ({ sql }) => {
         for (const [service, kind] of [
           ['front', 'job'],
-          ['front', 'saga'],
+          ['front', 'workflow'],
           ['middle', 'event'],
         ] as const) {
           const rows = await sql(service, `select id from done where kind = '${kind}' order by id`)
@@ -72,8 +72,8 @@ test('without an override, the work overlaps', async () => {
 
 for (const [targets, kinds] of [
   [
-    [EVENT, JOB, SAGA],
-    ['event', 'job', 'saga'],
+    [EVENT, JOB, WORKFLOW],
+    ['event', 'job', 'workflow'],
   ],
   [['middle>back'], ['request']],
   [['back.check'], ['request']],
@@ -95,7 +95,7 @@ for (const [targets, kinds] of [
     const runsOf = await runUnder(targets, { rate: 0.25 })
     for (const kind of kinds) {
       const ids = runsOf(kind).map(({ id }) => id)
-      // An item's event and saga share a trace, whose second call borrows from the time after the measurement.
+      // An item's event and workflow share a trace, whose second call borrows from the time after the measurement.
       if (kind === 'request' && ids.length === 5 && ids[3] === ids[4]) ids.pop()
       assert.ok([3, 4].includes(ids.length), `${ids.length} of ${kind}`)
     }

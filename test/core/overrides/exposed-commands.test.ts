@@ -13,7 +13,7 @@ import {
   job,
   leader,
   query,
-  saga,
+  workflow,
   schedule,
   type Service,
   service,
@@ -66,8 +66,8 @@ test('every kind of retried work exposes a command of an external service, unles
       handlers: { ...handlers, keyed: prepared, read: { ...prepared, run: () => true } },
       subscriptions: [subscribe(crm.saved, prepared), subscribe(crm.lost, run)],
       jobs: [job(desk, database, { name: 'print', input, run })],
-      sagas: [
-        saga(desk, database, {
+      workflows: [
+        workflow(desk, database, {
           name: 'ship',
           state: input,
           id: () => 'one',
@@ -135,9 +135,9 @@ test('an override warns about the commands above and below the calls that it can
     assert.equal(warnings.get(target), null, target)
 })
 
-test("a saga's call step exposes the commands of its callee", () => {
+test("a workflow's call step exposes the commands of its callee", () => {
   const toKeyed = edge(desk, { deadline: '3s', only: ['keyed'] })
-  const ship = saga(front, database, {
+  const ship = workflow(front, database, {
     name: 'ship',
     state: input,
     id: () => 'one',
@@ -145,7 +145,7 @@ test("a saga's call step exposes the commands of its callee", () => {
   })
   const office = createOffice(
     service(desk, database, { uses, handlers: { ...handlers, keyed: prepared } }),
-    service(front, database, { uses: [toKeyed], handlers: {}, sagas: [ship] }),
+    service(front, database, { uses: [toKeyed], handlers: {}, workflows: [ship] }),
   )
   assert.deepEqual(findExposedCommands(office, { failing: 'front>desk' }), [
     { edge: 'desk>sms.send', callers: ['desk.keyed'] },

@@ -11,7 +11,7 @@ import {
   event,
   job,
   query,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -75,7 +75,7 @@ const work = job(desk, database, {
   },
 })
 
-const inform = saga(desk, database, {
+const inform = workflow(desk, database, {
   name: 'inform',
   state: Work,
   id: () => 'one',
@@ -90,9 +90,9 @@ const office = system('office', {
     service(desk, database, {
       uses: [toSms, toCrm, toAgent],
       jobs: [work],
-      sagas: [inform],
+      workflows: [inform],
       handlers: {
-        start: async ({ input, sagas }) => void (await sagas.start(inform, input)),
+        start: async ({ input, workflows }) => void (await workflows.start(inform, input)),
         enqueue: async ({ input, jobs }) => void (await jobs.enqueue(work, input)),
         announce: ({ input, emit }) => emit.announced(input),
       },

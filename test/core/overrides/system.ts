@@ -1,5 +1,5 @@
 /**
- * A system with one target of each kind. Its event, job and saga all call `middle`, which calls `back`.
+ * A system with one target of each kind. Its event, job and workflow all call `middle`, which calls `back`.
  * They give up at their first failure, so any override that counted as one would lose an effect.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,7 +11,7 @@ import {
   type HandlerExecutor,
   job,
   query,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -73,16 +73,16 @@ const print = job(front, database, {
   },
 })
 
-const ship = saga(front, database, {
+const ship = workflow(front, database, {
   name: 'ship',
   state: Item,
   id: ({ id }) => `${id}`,
   retry: { maxAttempts: 1 },
   steps: (steps) =>
     steps
-      .local('pack', ({ state }) => work('saga', state.id))
+      .local('pack', ({ state }) => work('workflow', state.id))
       .call('check', toMiddle.check, { input: ({ state }) => state })
-      .local('record', ({ tx, state }) => record(tx, 'saga', state.id)),
+      .local('record', ({ tx, state }) => record(tx, 'workflow', state.id)),
 })
 
 export const depot = system('depot', {
@@ -90,15 +90,15 @@ export const depot = system('depot', {
     service(front, database, {
       uses: [toMiddle],
       jobs: [print],
-      sagas: [ship],
+      workflows: [ship],
       handlers: {
         flood({ input, emit }) {
           for (let index = 0; index < 100; index += 1) emit.submitted({ id: input.id + index })
         },
-        async submit({ input, emit, jobs, sagas }) {
+        async submit({ input, emit, jobs, workflows }) {
           emit.submitted(input)
           await jobs.enqueue(print, input)
-          await sagas.start(ship, input)
+          await workflows.start(ship, input)
         },
       },
     }),

@@ -11,7 +11,7 @@ import { test } from 'node:test'
 import { findCompileErrors } from '../../support/compile.ts'
 
 const directive = /^\s*\/\/ @ts-expect-error ([^:]+): (.+)$/
-const sources = ['illegal.ts', 'illegal-sagas.ts'].map((file) => ({
+const sources = ['illegal.ts', 'illegal-workflows.ts'].map((file) => ({
   file,
   text: readFileSync(`test/core/types/${file}`, 'utf8'),
 }))

@@ -18,7 +18,7 @@ import { findViolations, readFacts } from './migration-policy.ts'
 const HISTORY = 'test/golden/framework-migrations.txt'
 
 /** It was released together with the table that it indexes, so no version upgrades with it. */
-const EXEMPT = 'hf:sagas/0002_children.sql'
+const EXEMPT = 'hf:workflows/0002_children.sql'
 
 const lines = readFileSync(HISTORY, 'utf8').trim().split('\n')
 
@@ -96,7 +96,7 @@ const CASES: readonly (readonly [sql: string, expected: RegExp, name?: string])[
   [`alter table hf.inbox validate constraint positive`, /^$/],
   [`create unique index concurrently job_b on hf.job (b)`, /^breaks/],
   [`create table hf.child (id uuid references hf.inbox)`, /breaks/],
-  [`alter table hf.saga rename progress to state`, /^breaks/],
+  [`alter table hf.workflow rename progress to state`, /^breaks/],
   [`alter table hf.job alter priority drop default`, /^breaks/],
   [`drop index concurrently hf.job_timer`, /^breaks/],
   [`drop function hf.inbox_kind`, /^breaks/],

@@ -7,7 +7,7 @@ import { eventually, type RunningMarket } from './running-market.ts'
 /** The edge that the tests and the screenshots break. */
 export const AUTHORIZE_EDGE = 'orders>payments.authorize'
 
-/** Returns addresses by name. It waits until `AUTHORIZE_EDGE` has failed and a saga is compensated. */
+/** Returns addresses by name. It waits until `AUTHORIZE_EDGE` has failed and a workflow is compensated. */
 export async function listViews(market: RunningMarket): Promise<Readonly<Record<string, string>>> {
   const edge = AUTHORIZE_EDGE
   const { traceId } = await eventually(async () =>
@@ -15,7 +15,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
   )
   const { service, name, id } = await eventually(
     async () =>
-      (await market.api('GET /api/sagas', { status: 'compensated' })).items.toSorted(
+      (await market.api('GET /api/workflows', { status: 'compensated' })).items.toSorted(
         (a, b) => b.updatedAtMs - b.startedAtMs - (a.updatedAtMs - a.startedAtMs),
       )[0],
   )
@@ -28,7 +28,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
     'streams',
     'consistency',
     'jobs',
-    'sagas',
+    'workflows',
     'dead-letters',
     'unknown-outcomes',
     'leaders',
@@ -43,7 +43,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
     'map-edge': `map?${new URLSearchParams({ edge }).toString()}`,
     'map-table': 'map?view=table',
     trace: `trace?id=${traceId}`,
-    saga: `saga?${new URLSearchParams({ service, name, id }).toString()}`,
+    workflow: `workflow?${new URLSearchParams({ service, name, id }).toString()}`,
     'traces-empty': 'traces?text=nothing-matches',
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Tests how the map analyzes, draws and compares sagas, schedules and leaders.
+ * Tests how the map analyzes, draws and compares workflows, schedules and leaders.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,8 +8,8 @@ import {
   contract,
   edge,
   query,
-  type Saga,
-  saga,
+  type Workflow,
+  workflow,
   schedule,
   service,
   sql,
@@ -21,10 +21,10 @@ import {
   aggregateTelemetry,
   buildMap,
   diffMaps,
-  findSagaConflicts,
+  findWorkflowConflicts,
   renderMermaid,
-  renderSagaSvg,
-  renderSagaText,
+  renderWorkflowSvg,
+  renderWorkflowText,
   renderSvg,
   renderText,
   type SystemMap,
@@ -45,7 +45,7 @@ import {
 } from '../../support/travel/system.ts'
 
 const map = buildMap(travel)
-const [booking] = map.graph.sagas
+const [booking] = map.graph.workflows
 assert.ok(booking)
 
 function pathOf({ paths }: SystemMap, name: string): SystemMap['paths'][number] {
@@ -54,30 +54,30 @@ function pathOf({ paths }: SystemMap, name: string): SystemMap['paths'][number] 
   return path
 }
 
-test('a saga lists its steps in order, with compensations and both layers of retries', () => {
+test('a workflow lists its steps in order, with compensations and both layers of retries', () => {
   assert.deepEqual(
-    renderSagaText(booking).map((line) => line.trim().replaceAll(/ {2,}/g, ' | ')),
+    renderWorkflowText(booking).map((line) => line.trim().replaceAll(/ {2,}/g, ' | ')),
     [
       'trips:booking | compensated unless it reaches its pivot within 72 h; at most 100 at a time',
       '1 nights | for each item, at most 20',
-      '1.1 reserve | call hotel.reserve | edge: 3 attempts in 2 s; saga: 5 attempts in 72 h',
-      'compensate: hotel.release | edge: 3 attempts in 2 s; saga: retries for 7 d',
+      '1.1 reserve | call hotel.reserve | edge: 3 attempts in 2 s; workflow: 5 attempts in 72 h',
+      'compensate: hotel.release | edge: 3 attempts in 2 s; workflow: retries for 7 d',
       '2 checks | in parallel',
-      '2a.1 limit | local transaction | saga: retries for 72 h',
-      'compensate: local transaction | saga: retries for 7 d',
+      '2a.1 limit | local transaction | workflow: retries for 72 h',
+      'compensate: local transaction | workflow: retries for 7 d',
       '2b.1 review (conditional) | wait for risk.cleared or risk.flagged | after 48 h, compensates',
       // The pivot declares `maxAttempts`, which does not apply to it.
-      '3 charge (PIVOT) | call bank.charge | edge: 3 attempts in 3 s; saga: retries for 7 d',
+      '3 charge (PIVOT) | call bank.charge | edge: 3 attempts in 3 s; workflow: retries for 7 d',
       '4 settle | repeat, at most 10 times',
       '4.1 pause | sleep 1 h',
-      '4.2 poll | call bank.isSettled | edge: 3 attempts in 3 s; saga: retries for 7 d',
+      '4.2 poll | call bank.isSettled | edge: 3 attempts in 3 s; workflow: retries for 7 d',
       '5 finish (conditional) | group',
-      '5.1 confirm | local transaction | saga: retries for 7 d',
+      '5.1 confirm | local transaction | workflow: retries for 7 d',
     ],
   )
 })
 
-test("a saga's calls are not on the path of a request", () => {
+test("a workflow's calls are not on the path of a request", () => {
   const [quote, book] = [pathOf(map, 'trips.quote'), pathOf(map, 'trips.book')]
 
   assert.deepEqual(
@@ -90,15 +90,15 @@ test("a saga's calls are not on the path of a request", () => {
   assert.deepEqual(book.asyncDependencies, ['bank', 'hotel'])
 })
 
-test('`causes` puts a call of a saga on the path of a handler that also makes it', () => {
+test('`causes` puts a call of a workflow on the path of a handler that also makes it', () => {
   const causes = { 'trips.quote': { calls: { 'trips>bank.isSettled': 1 } } }
   const shared = buildMap(travel, { causes })
 
   assert.ok(pathOf(shared, 'trips.quote').availability.needs.includes('bank'))
-  assert.match(renderText(shared).join('\n'), /==isSettled==>.*may also be called by saga booking/)
+  assert.match(renderText(shared).join('\n'), /==isSettled==>.*may also be called by workflow booking/)
 })
 
-test("a handler is charged for its own edge to a saga's operation, and for a schedule's calls", () => {
+test("a handler is charged for its own edge to a workflow's operation, and for a schedule's calls", () => {
   const lookup = query({ input: z.object({}), output: z.void() })
   const prices = contract('prices', { get: lookup })
   const shop = contract('shop', { view: lookup })
@@ -115,8 +115,8 @@ test("a handler is charged for its own edge to a saga's operation, and for a sch
       uses: [slow, fast],
       handlers: { view: handler },
       schedules: [schedule('refresh', { cron: '@daily' }, handler)],
-      sagas: [
-        saga(shop, database, {
+      workflows: [
+        workflow(shop, database, {
           ...defaults,
           steps: (steps) => steps.call('get', slow.get, { input: () => ({}) }),
         }),
@@ -138,7 +138,7 @@ test("a handler is charged for its own edge to a saga's operation, and for a sch
   )
 })
 
-test('an operation that only a saga calls has a path, but is not an entry point', () => {
+test('an operation that only a workflow calls has a path, but is not an entry point', () => {
   const entryPoints = renderText(map).filter((line) => line.startsWith('  caller'))
 
   assert.equal(pathOf(map, 'hotel.reserve').isBackground, true)
@@ -230,18 +230,18 @@ test('the examples in docs/test/map.md match the actual output', () => {
   for (const part of example.split('…\n'))
     assert.ok(renderText(map).join('\n').includes(part), part)
   assert.equal(
-    readFileSync('docs/build/saga.svg', 'utf8'),
-    renderSagaSvg(booking),
-    'Run `npm run holdfast -- map test/support/travel --saga booking --svg docs/build/saga.svg`.',
+    readFileSync('docs/build/workflow.svg', 'utf8'),
+    renderWorkflowSvg(booking),
+    'Run `npm run holdfast -- map test/support/travel --workflow booking --svg docs/build/workflow.svg`.',
   )
 })
 
 const input = (): { id: string } => ({ id: 'a' })
 const nothing = (): undefined => undefined
 
-/** Builds the map of a version of the saga that has the given local steps after a reservation. */
+/** Builds the map of a version of the workflow that has the given local steps after a reservation. */
 function version(names: readonly string[], options: object = {}): SystemMap {
-  const declared: Saga = saga(trips, database, {
+  const declared: Workflow = workflow(trips, database, {
     ...defaults,
     ...options,
     steps: (steps) => {
@@ -251,11 +251,11 @@ function version(names: readonly string[], options: object = {}): SystemMap {
         else steps.local(name, nothing)
     },
   })
-  return buildMap(createTravel({ sagas: [declared] }))
+  return buildMap(createTravel({ workflows: [declared] }))
 }
 
 function conflicts(after: SystemMap): string {
-  return findSagaConflicts(version(['a', 'b']), after)
+  return findWorkflowConflicts(version(['a', 'b']), after)
     .map(({ message, affected }) => `${message}: ${affected}`)
     .join('\n')
 }
@@ -269,7 +269,7 @@ test('the diff reports a changed step order, schedule and leader', () => {
 
   assert.deepEqual(
     differences
-      .filter(({ kind }) => ['saga', 'step', 'leader'].includes(kind))
+      .filter(({ kind }) => ['workflow', 'step', 'leader'].includes(kind))
       .map(({ name, before, after }) => [name, before, after]),
     [
       ['trips:booking', ['steps: reserve, a, b'], ['steps: reserve, b, a']],
@@ -282,7 +282,7 @@ test('the diff reports a changed step order, schedule and leader', () => {
   assert.deepEqual(diffMaps(map, buildMap(createTravel())), [])
 })
 
-test('running sagas can continue on added or reordered steps, and on a compatible state', () => {
+test('running workflows can continue on added or reordered steps, and on a compatible state', () => {
   const required = defaults.state.extend({ n: z.int() })
 
   assert.equal(conflicts(version(['b', 'new', 'a', 'charge'])), '')
@@ -296,17 +296,17 @@ test('running sagas can continue on added or reordered steps, and on a compatibl
   )
 })
 
-test('the diff flags each change that running sagas cannot continue on', () => {
+test('the diff flags each change that running workflows cannot continue on', () => {
   const state = defaults.state.extend({ n: z.int() })
 
   assert.equal(
     conflicts(version(['a'])),
-    "step 'b' was removed or renamed: unfinished sagas that have started 'b'",
+    "step 'b' was removed or renamed: unfinished workflows that have started 'b'",
   )
   assert.match(conflicts(version(['a', 'charge', 'b'])), /^step 'b' was changed .*after-pivot/)
   assert.equal(
-    conflicts(buildMap(createTravel({ sagas: [] }))),
-    'this release does not declare it: unfinished sagas',
+    conflicts(buildMap(createTravel({ workflows: [] }))),
+    'this release does not declare it: unfinished workflows',
   )
   assert.match(
     conflicts(version(['a', 'b'], { version: 3, upcast: { 2: nothing } })),
@@ -317,23 +317,23 @@ test('the diff flags each change that running sagas cannot continue on', () => {
 
 const holdfast = (...args: readonly string[]) => runCli([...args, 'test/support/travel'])
 
-test('`map --saga` prints one saga, and rejects an unknown name or an option that it would ignore', async () => {
-  const unknown = await holdfast('map', '--saga', 'checkout')
-  const ignored = await holdfast('map', '--saga', 'booking', '--max-depth', '1')
+test('`map --workflow` prints one workflow, and rejects an unknown name or an option that it would ignore', async () => {
+  const unknown = await holdfast('map', '--workflow', 'checkout')
+  const ignored = await holdfast('map', '--workflow', 'booking', '--max-depth', '1')
 
   assert.equal(
-    (await holdfast('map', '--saga', 'booking')).out,
-    `${renderSagaText(booking).join('\n')}\n`,
+    (await holdfast('map', '--workflow', 'booking')).out,
+    `${renderWorkflowText(booking).join('\n')}\n`,
   )
   assert.deepEqual([unknown.code, ignored.code], [2, 2])
-  assert.match(unknown.errors, /no saga 'checkout'.*trips:booking/s)
-  assert.match(ignored.errors, /--max-depth cannot be used with --saga/)
+  assert.match(unknown.errors, /no workflow 'checkout'.*trips:booking/s)
+  assert.match(ignored.errors, /--max-depth cannot be used with --workflow/)
 })
 
 test('`explain` names the background work that uses an edge', async () => {
   assert.match(
     (await holdfast('explain', 'trips>hotel')).out,
-    /release\n {2}compensation of trips:booking\/reserve \(edge: 3 attempts in 2 s; saga: retries for 7 d\)/,
+    /release\n {2}compensation of trips:booking\/reserve \(edge: 3 attempts in 2 s; workflow: retries for 7 d\)/,
   )
   assert.match(
     (await holdfast('explain', 'ledger>bank')).out,

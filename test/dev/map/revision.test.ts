@@ -39,17 +39,17 @@ function write(root: string, { deadline, input, refuses, step }: typeof plan): v
   )
   writeFileSync(
     join(root, 'shop/system.ts'),
-    `import { contract, edge, saga, service, sql, system, subscribe } from 'holdfast'
+    `import { contract, edge, workflow, service, sql, system, subscribe } from 'holdfast'
      import { payments } from '@shop/payments'
      import { z } from 'zod'
      const db = (name: string) => sql({ migrations: new URL(name, 'file:///') })
      const pay = edge(payments, { deadline: '${deadline}' })
-     const checkout = saga(contract('orders', {}), db('orders'), {
+     const checkout = workflow(contract('orders', {}), db('orders'), {
        name: 'checkout', state: z.object({}), id: () => 'a', steps: (s) => s.sleep('${step}', '1s'),
      })
      export const shop = system('shop', { services: [
        service(contract('orders', {}), db('orders'), {
-         uses: [pay], sagas: [checkout], handlers: {}, subscriptions: [subscribe(payments.paid, () => undefined)],
+         uses: [pay], workflows: [checkout], handlers: {}, subscriptions: [subscribe(payments.paid, () => undefined)],
        }),
        service(payments, db('payments'), { handlers: { charge: () => undefined } }),
      ] })`,
@@ -118,7 +118,7 @@ test('a changed edge is shown as a row with its old and new values', async () =>
   assert.equal(code, 0)
 })
 
-test('a renamed step is flagged as a change that running sagas cannot continue on', async () => {
+test('a renamed step is flagged as a change that running workflows cannot continue on', async () => {
   const { code, out } = await run(['map', '--diff', 'HEAD'], { step: 'pause' })
 
   assert.match(out, /\| \+ \| step \| `orders:checkout\/pause` \|/)

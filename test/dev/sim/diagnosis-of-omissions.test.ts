@@ -10,7 +10,7 @@ import {
   edge,
   event,
   external,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -47,7 +47,7 @@ const insurerStub = stub(insurer, {
 const toDepot = edge(depot, { only: ['hold', 'release', 'confirm'], deadline: '1s' })
 const toInsurer = edge(insurer, { only: 'all', deadline: '1s' })
 
-const booking = saga(desk, database, {
+const booking = workflow(desk, database, {
   name: 'booking',
   state: Rental,
   id: ({ id }) => id,
@@ -66,8 +66,8 @@ const rentals = system('rentals', {
   services: [
     service(desk, database, {
       uses: [toDepot, toInsurer],
-      sagas: [booking],
-      handlers: { rent: async ({ input, sagas }) => void (await sagas.start(booking, input)) },
+      workflows: [booking],
+      handlers: { rent: async ({ input, workflows }) => void (await workflows.start(booking, input)) },
       subscriptions: [
         subscribe(depot.marked, async ({ tx, event: { status } }) => {
           await tx.query('insert into notice values ($1)', [status])

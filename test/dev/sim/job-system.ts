@@ -1,8 +1,8 @@
 /**
- * A service with jobs and sagas that take a long time. Each one records a row when it has finished.
+ * A service with jobs and workflows that take a long time. Each one records a row when it has finished.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { command, contract, job, saga, service, sql, type SqlExecutor, system } from 'holdfast'
+import { command, contract, job, workflow, service, sql, type SqlExecutor, system } from 'holdfast'
 import { z } from 'zod'
 
 const Naps = z.object({ count: z.int(), ms: z.int() })
@@ -55,7 +55,7 @@ const index = job(work, database, {
   },
 })
 
-const billing = saga(work, database, {
+const billing = workflow(work, database, {
   name: 'billing',
   state: State,
   id: ({ id }) => id,
@@ -69,7 +69,7 @@ const billing = saga(work, database, {
       .sleep('month', '30d'),
 })
 
-const item = saga(work, database, {
+const item = workflow(work, database, {
   name: 'item',
   state: State,
   id: ({ id }) => id,
@@ -81,7 +81,7 @@ const item = saga(work, database, {
       .run('confirm', () => undefined, { compensate: () => undefined }),
 })
 
-const batch = saga(work, database, {
+const batch = workflow(work, database, {
   name: 'batch',
   state: State,
   id: ({ id }) => id,
@@ -96,7 +96,7 @@ const batch = saga(work, database, {
 
 const workService = service(work, database, {
   jobs: [nap, send, index],
-  sagas: [billing, item, batch],
+  workflows: [billing, item, batch],
   handlers: {
     nap: async ({ jobs, input }) => void (await jobs.enqueue(nap, input)),
     index: async ({ jobs, input }) =>
@@ -104,8 +104,8 @@ const workService = service(work, database, {
     send: async ({ jobs, input }) => {
       for (const to of input.to) await jobs.enqueue(send, to, { delay: '1h' })
     },
-    start: async ({ sagas, input }) =>
-      void (await sagas.start({ billing, batch }[input.id], input)),
+    start: async ({ workflows, input }) =>
+      void (await workflows.start({ billing, batch }[input.id], input)),
   },
 })
 

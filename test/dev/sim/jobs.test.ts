@@ -60,7 +60,7 @@ test('a TypeError in a job is a violation', async () => {
   assert.equal(violations[0]?.check, 'work#nap does not fail')
 })
 
-test('a run ends after three cycles of an endless saga, unless `eventually` needs more', async () => {
+test('a run ends after three cycles of an endless workflow, unless `eventually` needs more', async () => {
   const options: SimulateOptions = {
     faults: [],
     workload: (w) => w.client(work).start({ id: 'billing' }),
@@ -83,6 +83,6 @@ test('children, cycles and rate limits cause no violation under all faults', asy
     },
   })
 
-  assertProtected(children, ['saga-crash', 'job-cancel'])
+  assertProtected(children, ['workflow-crash', 'job-cancel'])
   assertProtected(cycles, ['crash'])
 })

@@ -50,11 +50,11 @@ async function storeItems(durability: Durability, options: Partial<SimulateOptio
   return { result, violations, phantoms, timelines }
 }
 
-test('with an asynchronous standby, responses, events and sagas report commits that are lost', async () => {
+test('with an asynchronous standby, responses, events and workflows report commits that are lost', async () => {
   const { phantoms } = await storeItems('server', { standby: { vault: '8s' } })
 
   const kinds = new Set(phantoms.map((id) => id.split(' ')[0]))
-  assert.deepEqual(kinds, new Set(['response', 'event', 'saga']))
+  assert.deepEqual(kinds, new Set(['response', 'event', 'workflow']))
 })
 
 test('with quorum durability, nothing reports a commit that only the primary has', async () => {

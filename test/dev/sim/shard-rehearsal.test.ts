@@ -7,7 +7,7 @@ import type { System } from 'holdfast'
 import { explain, simulate, type SimulateOptions, type Violation } from 'holdfast-dev/sim'
 import { createNotes, notes } from './rehearsed/system.ts'
 
-type Operation = 'write' | 'read' | 'prepared' | 'viaEvent' | 'viaSaga'
+type Operation = 'write' | 'read' | 'prepared' | 'viaEvent' | 'viaWorkflow'
 type Step = readonly [operation: Operation, owner: string, text: string]
 
 const plain = createNotes()
@@ -76,11 +76,11 @@ for (const [operation, access, text] of ACCESSES)
     ])
   })
 
-test('the rehearsal names subscriptions, saga steps and schedules', async () => {
+test('the rehearsal names subscriptions, workflow steps and schedules', async () => {
   const text = 'delete from notes'
   const reports = [
     ...(await rehearse([...SETUP, ['viaEvent', 'ada', text]])),
-    ...(await rehearse([...SETUP, ['viaSaga', 'ada', text]])),
+    ...(await rehearse([...SETUP, ['viaWorkflow', 'ada', text]])),
     ...(await rehearse(SETUP, createNotes({ scheduled: 'select count(*) from notes' }))),
   ]
 

@@ -30,7 +30,7 @@ const hasLeftFirstShard = async ({ sql }: CheckContext, from: string): Promise<b
   (await sql('bank/b', `select ${from}`)).length + (await sql('bank/c', `select ${from}`)).length >
   0
 
-test('rows, responses, events, timers and sagas survive moves under all faults', async () => {
+test('rows, responses, events, timers and workflows survive moves under all faults', async () => {
   const { violations, faultsFired } = await simulate(shardedBank, {
     ...busy,
     seeds: SEEDS,
@@ -50,8 +50,8 @@ test('a retry after a lost response is served by the new shard', async () => {
       'a response moves': async (context) => hasLeftFirstShard(context, 'from hf.inbox'),
       'a timer moves': async (context) =>
         hasLeftFirstShard(context, 'from hf.outbox where due_at > now()'),
-      'a running saga moves': async (context) =>
-        hasLeftFirstShard(context, `from hf.saga where status = 'running'`),
+      'a running workflow moves': async (context) =>
+        hasLeftFirstShard(context, `from hf.workflow where status = 'running'`),
     },
   })
 

@@ -40,7 +40,7 @@ async function observe(options: Partial<SimulateOptions> = {}) {
 
 let undisturbed: ReturnType<typeof observe> | undefined
 
-test('a saga that lasts for days stays in the trace of its request', async () => {
+test('a workflow that lasts for days stays in the trace of its request', async () => {
   const { spans } = await (undisturbed ??= observe())
 
   assertComplete(spans)
@@ -77,7 +77,7 @@ test('every kind of handler logs with the span, service, operation and caller', 
     'leader: leader sweep in stock for stock',
     'prepare: shop/place in shop for client',
     'query: stock/count in stock for shop',
-    'saga step: step ship/finish in shop for shop',
+    'workflow step: step ship/finish in shop for shop',
     'schedule: job @daily in stock for stock',
     'subscription: process shop.shipped in stock for shop',
   ])

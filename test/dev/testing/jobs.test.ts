@@ -57,7 +57,7 @@ suite('jobs in the test kit', () => {
     assert.equal(await countFinished(), 7)
   })
 
-  test('a saga repeats every month', async () => {
+  test('a workflow repeats every month', async () => {
     await client.start({ id: 'billing' })
     await app.advance('125d')
     assert.equal(await countFinished(), 5)

@@ -9,7 +9,7 @@ import {
   event,
   external,
   query,
-  saga,
+  workflow,
   schedule,
   service,
   sql,
@@ -58,7 +58,7 @@ const toBank = edge(bank, { only: ['charge'], deadline: '2s' })
 const toMail = edge(mail, { only: ['check'], deadline: '2s' })
 const INSERT = 'insert into log (line) values ($1)'
 
-const stay = saga(lodging, database, {
+const stay = workflow(lodging, database, {
   name: 'stay',
   state: Booking,
   id: ({ id }) => id,
@@ -74,18 +74,18 @@ const stay = saga(lodging, database, {
 const lodgingService = service(lodging, database, {
   uses: [toBank, toMail],
   dependencies: [greeting],
-  sagas: [stay],
+  workflows: [stay],
   authenticate: jwt({
     audience: 'lodging',
     toPrincipal: ({ sub, org }) => ({ id: sub, tenant: org }),
   }),
   authorize: { book: 'authenticated', whoami: 'authenticated' },
   handlers: {
-    book: async ({ input, emit, sagas }) => {
+    book: async ({ input, emit, workflows }) => {
       emit.booked({ ...input, at: new Date() })
       emit.reminded({ id: input.id }, { delay: '10m' })
       emit.noted({ id: input.id })
-      await sagas.start(stay, input)
+      await workflows.start(stay, input)
     },
     whoami: ({ principal: user, use }) => `${use(greeting)} ${user?.id} of ${user?.tenant}`,
     verify: withPrepare(

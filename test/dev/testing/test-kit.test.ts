@@ -42,7 +42,7 @@ suite('a whole system', async () => {
     )
   })
 
-  test('settle waits for events, sagas and their retries, but not for timers', async () => {
+  test('settle waits for events, workflows and their retries, but not for timers', async () => {
     app.state(bankStub).outages = 6
     await ada.book(booking)
     await app.settle()
@@ -56,7 +56,7 @@ suite('a whole system', async () => {
     app.state(bankStub).outages = Infinity
     await ada.book(booking)
 
-    await assert.rejects(app.settle(), /did not settle.*saga stay @acme\/b1 is retrying/)
+    await assert.rejects(app.settle(), /did not settle.*workflow stay @acme\/b1 is retrying/)
     await app.advance('11m')
     assert.deepEqual(await lines('mail'), ['booked b1', 'reminded b1'])
   })
@@ -70,7 +70,7 @@ suite('a whole system', async () => {
     assert.ok(app.events(lodging.booked)[0]?.at.toISOString().startsWith('2026-01-05T00:00'))
   })
 
-  test('advance runs delayed events, schedules and saga timers, each at its time', async () => {
+  test('advance runs delayed events, schedules and workflow timers, each at its time', async () => {
     await ada.book(booking)
     await app.advance('9m')
     assert.deepEqual(await lines('mail'), ['booked b1'])

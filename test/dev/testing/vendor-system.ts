@@ -1,8 +1,8 @@
 /**
- * A saga that times out while its step waits for an SDK that cannot be aborted.
+ * A workflow that times out while its step waits for an SDK that cannot be aborted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { command, contract, saga, service, sql, system } from 'holdfast'
+import { command, contract, workflow, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const State = z.object({ id: z.string() })
@@ -12,7 +12,7 @@ export const hosting = contract('hosting', { setUp: command({ input: State }) })
 
 /** Returns a system that reports each effect at the vendor. */
 export function declareHosting(onEffect: (effect: string) => void) {
-  const setUp = saga(hosting, database, {
+  const setUp = workflow(hosting, database, {
     name: 'setUp',
     state: State,
     id: ({ id }) => id,
@@ -23,8 +23,8 @@ export function declareHosting(onEffect: (effect: string) => void) {
       }),
   })
   const hostingService = service(hosting, database, {
-    sagas: [setUp],
-    handlers: { setUp: async ({ sagas, input }) => void (await sagas.start(setUp, input)) },
+    workflows: [setUp],
+    handlers: { setUp: async ({ workflows, input }) => void (await workflows.start(setUp, input)) },
   })
   return system('hosting', { services: [hostingService] })
 }

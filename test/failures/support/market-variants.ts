@@ -1,7 +1,7 @@
 /**
  * The market example with two flawed checkouts. The other services are the real ones.
  */
-import { edge, saga, type Service, service, type System, system, withPrepare } from 'holdfast'
+import { edge, workflow, type Service, service, type System, system, withPrepare } from 'holdfast'
 import { z } from 'zod'
 import { inventory } from '../../../examples/market/inventory/contract.ts'
 import { inventoryService } from '../../../examples/market/inventory/service.ts'
@@ -56,7 +56,7 @@ export const inMemoryCheckout: System = marketWith(
 
 const holds = edge(inventory, { only: ['reserve', 'release'], deadline: '2s' })
 
-const withoutConfirm = saga(orders, database, {
+const withoutConfirm = workflow(orders, database, {
   name: 'checkout',
   state: Order.extend({ chargeId: z.string().default('') }),
   id: (order) => order.orderId,
@@ -72,16 +72,16 @@ const withoutConfirm = saga(orders, database, {
       .pivot('capture', card.capture, { input: ({ state }) => state }),
 })
 
-/** A saga that takes the money without checking that its reservation still exists. */
+/** A workflow that takes the money without checking that its reservation still exists. */
 export const unconfirmedCheckout: System = marketWith(
   service(orders, database, {
     ...access,
     uses: [holds, card],
-    sagas: [withoutConfirm],
+    workflows: [withoutConfirm],
     handlers: {
-      place: async ({ input, sagas }) => {
+      place: async ({ input, workflows }) => {
         const orderId = crypto.randomUUID()
-        await sagas.start(withoutConfirm, { ...input, orderId, cents: input.quantity * UNIT_CENTS })
+        await workflows.start(withoutConfirm, { ...input, orderId, cents: input.quantity * UNIT_CENTS })
         return { orderId, status: 'pending' }
       },
       get: ({ input, refuse }) => refuse.unknownOrder(input),

@@ -3,30 +3,30 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { job, saga, service, sharded } from 'holdfast'
-import { getSaga, startSaga } from 'holdfast/node'
+import { job, workflow, service, sharded } from 'holdfast'
+import { getWorkflow, startWorkflow } from 'holdfast/node'
 import { z } from 'zod'
 import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { poll, purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { CANCEL_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
-import { retrySaga } from '../../../packages/holdfast/src/features/sagas/index.ts'
-import { purgeExpired } from '../../../packages/holdfast/src/features/sagas/retention.ts'
+import { retryWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import { purgeExpired } from '../../../packages/holdfast/src/features/workflows/retention.ts'
 import { findUnassignedProblems } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines } from '../../support/databases.ts'
-import { defaults as common } from '../sagas/rig.ts'
+import { defaults as common } from '../workflows/rig.ts'
 import { database, defaults, eventually, JobRig, log, media, until } from './rig.ts'
 
-/** A parent that sleeps once a child saga and a job have completed. */
+/** A parent that sleeps once a child workflow and a job have completed. */
 function declareFamily(stepName: string) {
-  const child = saga(media, database, {
+  const child = workflow(media, database, {
     ...common,
     name: 'child',
     steps: (steps) =>
       steps.local(stepName, ({ tx }) => log(tx, 'do'), { compensate: ({ tx }) => log(tx, 'undo') }),
   })
-  const parent = saga(media, database, {
+  const parent = workflow(media, database, {
     ...common,
     steps: (steps) =>
       steps
@@ -52,7 +52,7 @@ for (const engine of engines) {
           run: ({ input, retryAfter }) =>
             input['n'] === 2 ? retryAfter('100ms') : void ran.push(input[field]),
         })
-        const flow = saga(media, database, {
+        const flow = workflow(media, database, {
           ...common,
           steps: (steps) =>
             steps.fanOut('all', item, {
@@ -61,15 +61,15 @@ for (const engine of engines) {
                 after?.[field] === 3 ? [] : [{ [field]: (after?.[field] ?? 0) + 1 }],
             }),
         })
-        return { jobs: [item], sagas: [flow] as const }
+        return { jobs: [item], workflows: [flow] as const }
       }
       const [before, after] = [declare('n', 1), declare('m', 2)]
       await using rig = await JobRig.open(engine, before)
-      await rig.handle(({ sagas }) => sagas.start(before.sagas[0], { id: 'a' }))
+      await rig.handle(({ workflows }) => workflows.start(before.workflows[0], { id: 'a' }))
       await eventually(() => rig.count('postponed') > 0)
       await rig.stop()
       await rig.addInstance(after)
-      await until(rig, after.sagas[0], 'a', 'completed')
+      await until(rig, after.workflows[0], 'a', 'completed')
       assert.deepEqual(ran, [1, 2, 3])
     })
 
@@ -81,7 +81,7 @@ for (const engine of engines) {
           ...(version === 2 && { version, upcast: { 1: (old) => old } }),
           run: ({ retryAfter }) => (isOpen ? undefined : retryAfter('100ms')),
         })
-        const flow = saga(media, database, {
+        const flow = workflow(media, database, {
           ...common,
           retry: { ...common.retry, maxAttempts: 1 },
           steps: (steps) =>
@@ -90,48 +90,48 @@ for (const engine of engines) {
               items: ({ after }) => (after ? [] : ['a']),
             }),
         })
-        return { jobs: [item], sagas: [flow] as const }
+        return { jobs: [item], workflows: [flow] as const }
       }
       const newer = declare(2)
       await using rig = await JobRig.open(engine, newer)
-      await rig.handle(({ sagas }) => sagas.start(newer.sagas[0], { id: 'a' }))
+      await rig.handle(({ workflows }) => workflows.start(newer.workflows[0], { id: 'a' }))
       await eventually(() => rig.count('postponed') > 0)
       await rig.stop()
       await rig.db.query('select hf.wake_parent(parent) from hf.job')
       await rig.addInstance(declare(1))
       await eventually(() =>
         rig.telemetry.some(
-          (each) => each.type === 'saga' && /delayed|compensated/.test(each.change),
+          (each) => each.type === 'workflow' && /delayed|compensated/.test(each.change),
         ),
       )
       await rig.stop()
-      assert.equal((await getSaga(rig.db, newer.sagas[0], 'a'))?.status, 'running')
+      assert.equal((await getWorkflow(rig.db, newer.workflows[0], 'a'))?.status, 'running')
       isOpen = true
       await rig.addInstance(newer)
-      await until(rig, newer.sagas[0], 'a', 'completed')
+      await until(rig, newer.workflows[0], 'a', 'completed')
     })
 
     test('neither retention nor a deploy takes a completed child from its parent', async () => {
       const family = declareFamily('book')
-      await using rig = await JobRig.open(engine, { sagas: family })
+      await using rig = await JobRig.open(engine, { workflows: family })
       const countAfterPurge = async () => {
-        await rig.db.query(`update hf.saga set expires_at = now() where name = 'child'`)
+        await rig.db.query(`update hf.workflow set expires_at = now() where name = 'child'`)
         await rig.db.query('update hf.job set expires_at = now()')
         await Promise.all([purge(rig.db, JOB_TABLE, -Infinity), purgeExpired(rig.db)])
         return (
           await rig.db.query(
-            `select name from hf.job union all select name from hf.saga where name = 'child'`,
+            `select name from hf.job union all select name from hf.workflow where name = 'child'`,
           )
         ).rows.length
       }
-      await rig.handle(({ sagas }) => sagas.start(family[0], { id: 'a' }))
+      await rig.handle(({ workflows }) => workflows.start(family[0], { id: 'a' }))
       await eventually(() => rig.count('completed') > 0)
       await rig.stop()
       assert.equal(await countAfterPurge(), 2)
-      await assert.rejects(rig.addInstance({ sagas: declareFamily('reserve') }), /saga 'child'/)
+      await assert.rejects(rig.addInstance({ workflows: declareFamily('reserve') }), /workflow 'child'/)
 
-      await rig.addInstance({ sagas: family })
-      await rig.handle(({ sagas }) => sagas.cancel(family[0], 'a'))
+      await rig.addInstance({ workflows: family })
+      await rig.handle(({ workflows }) => workflows.cancel(family[0], 'a'))
       await until(rig, family[0], 'a', 'compensated')
       await rig.stop()
       assert.deepEqual(await rig.lines(), ['do', 'mark', 'undo'])
@@ -142,17 +142,17 @@ for (const engine of engines) {
       const keys: string[] = []
       const run = ({ idempotencyKey }: { idempotencyKey: string }) => void keys.push(idempotencyKey)
       const item = job(media, database, { ...defaults, run })
-      const child = saga(media, database, {
+      const child = workflow(media, database, {
         ...common,
         name: 'child',
         steps: (steps) => steps.run('own', run),
       })
-      const flow = saga(media, database, {
+      const flow = workflow(media, database, {
         ...common,
         steps: (steps) =>
           steps
             .run('own', run, { compensate: run })
-            .child('saga', child, { input: ({ state }) => state })
+            .child('workflow', child, { input: ({ state }) => state })
             .child('job', item, { input: () => 'a' })
             .fanOut('all', item, {
               concurrency: 2,
@@ -160,16 +160,16 @@ for (const engine of engines) {
             })
             .local('stop', ({ abort }) => abort('stop')),
       })
-      const release = { jobs: [item], sagas: [flow, child] }
+      const release = { jobs: [item], workflows: [flow, child] }
       await using rig = await JobRig.open(engine, release)
       await rig.stop()
-      await startSaga(rig.db, flow, { id: 'a' })
+      await startWorkflow(rig.db, flow, { id: 'a' })
       for (const tenant of ['one', 'two'])
         await rig.outside(tenant).schedule(item, 'id', { cron: '@yearly', input: 'a' })
-      await rig.db.query('create table backup as table hf.saga')
+      await rig.db.query('create table backup as table hf.workflow')
       const restoreAndRun = async () => {
-        await rig.db.query('truncate hf.saga, hf.saga_step, hf.job')
-        await rig.db.query('insert into hf.saga table backup')
+        await rig.db.query('truncate hf.workflow, hf.workflow_step, hf.job')
+        await rig.db.query('insert into hf.workflow table backup')
         await rig.db.query(
           `update hf.job_schedule set slot_at = '2020-01-01Z', next_at = now(), last_slot_at = null`,
         )
@@ -185,15 +185,15 @@ for (const engine of engines) {
 
     test('the first move is refused if it would separate a child from its parent', async () => {
       const family = declareFamily('book')
-      await using rig = await JobRig.open(engine, { sagas: family })
-      await rig.handle(({ sagas }) => sagas.start(family[0], { id: 'a' }))
+      await using rig = await JobRig.open(engine, { workflows: family })
+      await rig.handle(({ workflows }) => workflows.start(family[0], { id: 'a' }))
       await until(rig, family[1], 'a', 'completed')
       await rig.stop()
       await migrate(rig.db, [], ALL_FEATURES)
       const db = sharded(database, { tables: { log: 'line' }, shards: ['a'] })
       const findProblems = (keyOf: (name: string) => string) => {
-        const sagas = family.map(({ name }) =>
-          saga(media, db, {
+        const workflows = family.map(({ name }) =>
+          workflow(media, db, {
             ...common,
             name,
             shardBy: () => keyOf(name),
@@ -201,7 +201,7 @@ for (const engine of engines) {
           }),
         )
         return findUnassignedProblems({
-          service: service(media, db, { sagas, handlers: {}, shardBy: {} }),
+          service: service(media, db, { workflows, handlers: {}, shardBy: {} }),
           database: rig.db,
         })
       }
@@ -211,7 +211,7 @@ for (const engine of engines) {
 
     test('a function cannot overwrite what a parallel step has changed', async () => {
       const changed = Promise.withResolvers<void>()
-      const flow = saga(media, database, {
+      const flow = workflow(media, database, {
         ...common,
         steps: (steps) =>
           steps.parallel('both', [
@@ -223,8 +223,8 @@ for (const engine of engines) {
                 .local('tell', () => changed.resolve()),
           ]),
       })
-      await using rig = await JobRig.open(engine, { sagas: [flow] })
-      await rig.handle(({ sagas }) => sagas.start(flow, { id: 'a' }))
+      await using rig = await JobRig.open(engine, { workflows: [flow] })
+      await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
       const { failure } = await until(rig, flow, 'a', 'compensated')
       assert.match(failure?.message ?? '', /'slow' has changed 'n'/)
     })
@@ -305,18 +305,18 @@ for (const engine of engines) {
 
     test('an operator can retry a pivot whose job was canceled', async () => {
       let isOpen = false
-      const flow = saga(media, database, {
+      const flow = workflow(media, database, {
         ...common,
         steps: (steps) =>
           steps.runPivot('pay', ({ retryAfter }) => (isOpen ? undefined : retryAfter('1h'))),
       })
-      await using rig = await JobRig.open(engine, { sagas: [flow] })
-      await rig.handle(({ sagas }) => sagas.start(flow, { id: 'a' }))
+      await using rig = await JobRig.open(engine, { workflows: [flow] })
+      await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
       await eventually(() => rig.count('postponed') > 0)
       await rig.db.query(`update hf.job set ${CANCEL_SQL}`)
       await until(rig, flow, 'a', 'stuck')
       isOpen = true
-      await retrySaga(rig.db, { name: flow.name, id: 'a' }, { actor: 'test' })
+      await retryWorkflow(rig.db, { name: flow.name, id: 'a' }, { actor: 'test' })
       await until(rig, flow, 'a', 'completed')
     })
 

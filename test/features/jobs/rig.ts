@@ -9,13 +9,13 @@ import {
   type JobSnapshot,
   type JobStatus,
   type JobWriter,
-  type Saga,
+  type Workflow,
   type Schedule,
   service,
   system,
   type TransactionContext,
 } from 'holdfast'
-import { getSaga } from 'holdfast/node'
+import { getWorkflow } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, jobsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
@@ -35,9 +35,9 @@ import {
 } from '../../../packages/holdfast/src/telemetry/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
-import { database, eventually, type InstanceOptions } from '../sagas/rig.ts'
+import { database, eventually, type InstanceOptions } from '../workflows/rig.ts'
 
-export { database, eventually, Gate, log } from '../sagas/rig.ts'
+export { database, eventually, Gate, log } from '../workflows/rig.ts'
 
 export const media = contract(
   'media',
@@ -53,7 +53,7 @@ const MIGRATIONS = [{ number: 1, name: 'log', sql: 'create table log (n serial, 
 /** What one instance runs, and how. */
 export interface Release extends Pick<InstanceOptions, 'db' | 'wrap'> {
   readonly jobs?: readonly Job[]
-  readonly sagas?: readonly Saga[]
+  readonly workflows?: readonly Workflow[]
   readonly schedules?: readonly Schedule<typeof media, HandlerExecutor>[]
 }
 
@@ -170,15 +170,15 @@ export function entries(
   return Array.from({ length: count }, (_, index) => ({ input: inputOf(index) }))
 }
 
-/** Waits until a saga has a status, or is `stuck`. */
+/** Waits until a workflow has a status, or is `stuck`. */
 export async function until<State>(
   rig: JobRig,
-  wanted: Saga<never, State>,
+  wanted: Workflow<never, State>,
   id: string,
   status: string,
 ) {
   return eventually(async () => {
-    const found = await getSaga(rig.db, wanted, id)
+    const found = await getWorkflow(rig.db, wanted, id)
     return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
   })
 }

@@ -167,7 +167,7 @@ test('what a prepare phase has read is not missing from a later query', async ()
   assert.equal((await registers.call(reader, 'store/own', 'name')).version, 1)
 })
 
-test('a caller that was told that a saga has completed reads what the saga wrote', async () => {
+test('a caller that was told that a workflow has completed reads what the workflow wrote', async () => {
   const [on, front] = [await createDatabase(), await createDatabase()]
   const frontUrl = front(primary).url
   await using registers = await startRegisters(on(primary), [on(replica)], { frontUrl })
@@ -175,10 +175,10 @@ test('a caller that was told that a saga has completed reads what the saga wrote
   await pause(replica)
   const session: Session = {}
 
-  await registers.call(session, 'front/writeInSaga', 'name', 1)
+  await registers.call(session, 'front/writeInWorkflow', 'name', 1)
   await waitFor(
-    'the saga completes',
-    async () => (await registers.call(session, 'front/isSagaCompleted', 'name')).version === 1,
+    'the workflow completes',
+    async () => (await registers.call(session, 'front/isWorkflowCompleted', 'name')).version === 1,
   )
 
   assert.equal((await registers.call(session, 'store/own', 'name')).version, 1)

@@ -138,7 +138,7 @@ test('an unknown command, an unknown option and a missing option are reported', 
   const script = [
     'A=$(npx --no-install holdfast tokens ada) && holdfast sim --seed-count 3 # --seeds',
     'PORT=1 npm run holdfast -- dead-letters skip <id> > out',
-    "npx --no-install holdfast sagas cancel booking 1 --reason 'a | b' | cat",
+    "npx --no-install holdfast workflows cancel booking 1 --reason 'a | b' | cat",
   ].join('\n')
 
   const errors = await Promise.all(invocationsOf(script).map((words) => findUsageError(words)))

@@ -6,10 +6,10 @@ import { queryOnce } from '../postgres-cluster.ts'
 import { place, type RunningShop, type ShopUrls, waitForRow } from '../shop/shop.ts'
 import { inFlight } from './system.ts'
 
-/** Selects one row for each event, saga and job that has not finished. */
+/** Selects one row for each event, workflow and job that has not finished. */
 const UNFINISHED = `select from hf.outbox
   union all select from hf.waiting_event
-  union all select from hf.saga where status <> 'completed'
+  union all select from hf.workflow where status <> 'completed'
   union all select from hf.job where expires_at is null`
 
 export async function freshUrls(): Promise<ShopUrls> {
@@ -33,13 +33,13 @@ export async function start({ orders, ledger }: Partial<ShopUrls>): Promise<Runn
   return { ...running, errors, [Symbol.asyncDispose]: () => running.drain() }
 }
 
-/** Places the order `a`, and stops when its saga and its job are half done. */
+/** Places the order `a`, and stops when its workflow and its job are half done. */
 export async function leaveWork({ orders }: ShopUrls, schema = 'hf'): Promise<void> {
   await using running = await start({ orders })
   await place(running, 'a')
   await waitForRow(
     orders,
-    `select from ${schema}.saga, ${schema}.job where saga.progress::text ~ 'failures' and job.status = 'scheduled'`,
+    `select from ${schema}.workflow, ${schema}.job where workflow.progress::text ~ 'failures' and job.status = 'scheduled'`,
   )
 }
 

@@ -1,5 +1,5 @@
 /**
- * A system in which an order starts an event, a saga and a job, which all wait while `ledger` is down.
+ * A system in which an order starts an event, a workflow and a job, which all wait while `ledger` is down.
  * `test/golden/stored-work` contains its rows, so its declarations must stay compatible with them.
  */
 import {
@@ -8,7 +8,7 @@ import {
   edge,
   event,
   job,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -36,7 +36,7 @@ function record(tx: HandlerExecutor, id: string, what: string): void {
   tx.defer('insert into effect values ($1)', [`${id} ${what}`])
 }
 
-const checkout = saga(orders, database, {
+const checkout = workflow(orders, database, {
   name: 'checkout',
   state: Order,
   id: ({ id }) => id,
@@ -72,14 +72,14 @@ export const inFlight: System = system('shop', {
   services: [
     service(orders, database, {
       uses: [toLedger],
-      sagas: [checkout],
+      workflows: [checkout],
       jobs: [invoice],
       authorize: { place: 'anyone' },
       handlers: {
-        async place({ tx, input, emit, sagas, jobs }) {
+        async place({ tx, input, emit, workflows, jobs }) {
           record(tx, input.id, 'placed')
           emit.placed(input)
-          await sagas.start(checkout, input)
+          await workflows.start(checkout, input)
           await jobs.enqueue(invoice, input)
         },
       },

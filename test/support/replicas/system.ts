@@ -9,7 +9,7 @@ import {
   event,
   type Freshness,
   query,
-  saga,
+  workflow,
   service,
   sql,
   type SqlExecutor,
@@ -105,10 +105,10 @@ function createStore(variant: Variant) {
 
 const front = contract('front', {
   write,
-  writeInSaga: write,
+  writeInWorkflow: write,
   own: read('primary'),
   primary: read('primary'),
-  isSagaCompleted: read('primary'),
+  isWorkflowCompleted: read('primary'),
 })
 
 /** Builds the system. */
@@ -121,7 +121,7 @@ export function createRegisters(variant: Variant = {}): System {
     ops: { own: { cache: { maxAge: '1h' } }, primary: { cache: { maxAge: '1h' } } },
   })
   const database = sql({ migrations })
-  const writing = saga(front, database, {
+  const writing = workflow(front, database, {
     name: 'writing',
     state: Write,
     id: ({ key }) => key,
@@ -129,7 +129,7 @@ export function createRegisters(variant: Variant = {}): System {
   })
   const frontService = service(front, database, {
     uses: [direct, cached],
-    sagas: [writing],
+    workflows: [writing],
     handlers: {
       write: withPrepare(
         ({ call, input }) => call(direct.write, input),
@@ -143,9 +143,9 @@ export function createRegisters(variant: Variant = {}): System {
         ({ call, input }) => call(cached.primary, input),
         ({ prepared }) => prepared,
       ),
-      writeInSaga: async ({ sagas, input }) => void (await sagas.start(writing, input)),
-      isSagaCompleted: async ({ sagas, input }) =>
-        Number((await sagas.get(writing, input.key))?.status === 'completed'),
+      writeInWorkflow: async ({ workflows, input }) => void (await workflows.start(writing, input)),
+      isWorkflowCompleted: async ({ workflows, input }) =>
+        Number((await workflows.get(writing, input.key))?.status === 'completed'),
     },
     subscriptions: [
       subscribe(

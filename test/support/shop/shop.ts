@@ -1,9 +1,9 @@
 /**
  * Two services that use every kind of background work. `orders` takes `POST /orders`, emits an event
- * and starts a saga, and `ledger` writes one line for each event.
+ * and starts a workflow, and `ledger` writes one line for each event.
  */
 import assert from 'node:assert/strict'
-import { command, contract, event, saga, schedule, service, sql, subscribe, system } from 'holdfast'
+import { command, contract, event, workflow, schedule, service, sql, subscribe, system } from 'holdfast'
 import { acceptToken, type System } from 'holdfast'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { z } from 'zod'
@@ -23,19 +23,19 @@ export const orders = contract('orders', {
 
 const ordersDatabase = sql({ migrations: new URL('./orders/', import.meta.url) })
 
-export const confirmation = saga(orders, ordersDatabase, {
+export const confirmation = workflow(orders, ordersDatabase, {
   name: 'confirmation',
   state: Order,
   id: (order) => order.id,
   timeout: '1h',
   steps: (steps) =>
     steps.local('confirm', async ({ tx, id }) => {
-      await tx.query(`update orders set note = note || ' and hf.saga' where id = $1`, [id])
+      await tx.query(`update orders set note = note || ' and hf.workflow' where id = $1`, [id])
     }),
 })
 
 export const ordersService = service(orders, ordersDatabase, {
-  sagas: [confirmation],
+  workflows: [confirmation],
   authorize: { place: 'anyone' },
   schedules: [
     schedule('yearly', { cron: '0 0 29 2 *' }, async ({ tx }) => {
@@ -43,10 +43,10 @@ export const ordersService = service(orders, ordersDatabase, {
     }),
   ],
   handlers: {
-    place: async ({ tx, input, emit, sagas }) => {
+    place: async ({ tx, input, emit, workflows }) => {
       await acceptToken(tx, { name: 'pricing', token: 1n })
       await tx.query('insert into orders (id) values ($1)', [input.id])
-      await sagas.start(confirmation, input)
+      await workflows.start(confirmation, input)
       emit.placed(input)
     },
   },
@@ -111,11 +111,11 @@ export async function waitForRow(url: string, text: string): Promise<void> {
   await waitFor(text, async () => (await queryOnce(url, text)).length > 0)
 }
 
-/** Waits until the order's event is booked and its saga has run, with their SQL unchanged. */
+/** Waits until the order's event is booked and its workflow has run, with their SQL unchanged. */
 export async function waitForOrder(urls: ShopUrls, id: string): Promise<void> {
   await waitForRow(urls.ledger, `select from lines where id = '${id}'`)
   await waitForRow(
     urls.orders,
-    `select from orders where id = '${id}' and note = 'see hf.outbox and hf.saga'`,
+    `select from orders where id = '${id}' and note = 'see hf.outbox and hf.workflow'`,
   )
 }

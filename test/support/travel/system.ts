@@ -1,5 +1,5 @@
 /**
- * A system with every kind of saga step, a schedule and a leader, for tests of the map. It is only
+ * A system with every kind of workflow step, a schedule and a leader, for tests of the map. It is only
  * analyzed, and never runs.
  */
 import {
@@ -11,8 +11,8 @@ import {
   external,
   leader,
   query,
-  type Saga,
-  saga,
+  type Workflow,
+  workflow,
   schedule,
   service,
   sql,
@@ -53,13 +53,13 @@ const books = edge(bank, {
   deadline: '4s',
 })
 
-/** Options that the versions of the saga share. */
+/** Options that the versions of the workflow share. */
 export const defaults = { name: 'booking', state: Trip, id: ({ id }: { id: string }) => id }
 const input = (): { id: string } => ({ id: 'a' })
 const nothing = (): undefined => undefined
 const prepare = async (): Promise<void> => {}
 
-const booking = saga(trips, database, {
+const booking = workflow(trips, database, {
   ...defaults,
   timeout: '72h',
   concurrency: { max: 100 },
@@ -96,11 +96,11 @@ const booking = saga(trips, database, {
 
 /** Builds the system. `trips.quote` has a prepare phase, and `trips.book` does not. */
 export function createTravel({
-  sagas = [booking],
+  workflows = [booking],
   cron = '30 2 * * *',
   notifies = true,
 }: {
-  readonly sagas?: readonly Saga[]
+  readonly workflows?: readonly Workflow[]
   readonly cron?: string
   readonly notifies?: boolean
 } = {}): System {
@@ -110,7 +110,7 @@ export function createTravel({
     services: [
       service(trips, database, {
         uses: [rooms, pay],
-        sagas,
+        workflows,
         handlers: { book: nothing, quote: withPrepare(prepare, () => true) },
         subscriptions: [subscribe(risk.scored, nothing)],
       }),

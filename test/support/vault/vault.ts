@@ -1,6 +1,6 @@
 /**
  * The system of the quorum tests. `vault` stores an item, and then tells `mirror` about it twice: with
- * an event, and from a saga.
+ * an event, and from a workflow.
  */
 import {
   command,
@@ -9,7 +9,7 @@ import {
   edge,
   event,
   query,
-  saga,
+  workflow,
   service,
   sql,
   type SqlExecutor,
@@ -38,7 +38,7 @@ async function save(tx: SqlExecutor, id: string): Promise<void> {
 /** Builds the system. The durability applies to `vault`. */
 export function createVault(durability: Durability): System {
   const database = sql({ migrations, durability })
-  const copying = saga(vault, database, {
+  const copying = workflow(vault, database, {
     name: 'copying',
     state: Item,
     id: ({ id }) => id,
@@ -47,19 +47,19 @@ export function createVault(durability: Durability): System {
   })
   const vaultService = service(vault, database, {
     uses: [copies],
-    sagas: [copying],
+    workflows: [copying],
     handlers: {
-      store: async ({ tx, input, emit, sagas }) => {
+      store: async ({ tx, input, emit, workflows }) => {
         await save(tx, input.id)
         emit.stored(input)
-        await sagas.start(copying, input)
+        await workflows.start(copying, input)
       },
       has: async ({ tx, input }) =>
         (await tx.query('select from item where id = $1', [input.id])).rowCount > 0,
     },
   })
   const mirrorService = service(mirror, sql({ migrations }), {
-    handlers: { copy: ({ tx, input }) => save(tx, `saga ${input.id}`) },
+    handlers: { copy: ({ tx, input }) => save(tx, `workflow ${input.id}`) },
     subscriptions: [
       subscribe(vault.stored, ({ tx, id, event: item }) => save(tx, `event ${item.id} ${id}`)),
     ],

@@ -48,7 +48,7 @@ export const TOPICS: readonly Topic[] = [
     /model\/(auth|principal|tenancy)|execution\/auth\/|jwt|dev\/src\/tokens/,
   ),
   topic('dependencies', 'Dependencies', 'build/dependencies', /model\/(dependency|configuration)/),
-  topic('sagas', 'Sagas', 'build/sagas', /holdfast\/src\/.*saga/),
+  topic('workflows', 'Workflows', 'build/workflows', /holdfast\/src\/.*workflow/),
   topic(
     'schedules',
     'Schedules and leaders',

@@ -195,7 +195,7 @@ function Details({ job }: { job: JobSummary }) {
           Due <RelativeTime atMs={dueAtMs} />
         </div>
       )}
-      {parent !== null && <a href={pageUrl('saga', { service, ...parent })}>Saga {parent.name}</a>}
+      {parent !== null && <a href={pageUrl('workflow', { service, ...parent })}>Workflow {parent.name}</a>}
     </>
   )
 }
@@ -235,7 +235,7 @@ function Actions(props: {
           send={(reason) => request('POST /api/jobs/cancel', { ...selection, reason })}
         >
           {subject} is canceled unless it has finished, and can never run again. What it has
-          committed is not undone. A saga that waits for it treats it as failed.
+          committed is not undone. A workflow that waits for it treats it as failed.
         </ConfirmButton>
       )}
     </div>

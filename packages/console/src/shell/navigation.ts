@@ -14,8 +14,8 @@ import { JobsPage } from '../pages/jobs.tsx'
 import { LeadersPage } from '../pages/leaders.tsx'
 import { LogsPage } from '../pages/logs.tsx'
 import { MapPage } from '../pages/map.tsx'
-import { SagaPage } from '../pages/saga.tsx'
-import { SagasPage } from '../pages/sagas.tsx'
+import { WorkflowPage } from '../pages/workflow.tsx'
+import { WorkflowsPage } from '../pages/workflows.tsx'
 import { ShardsPage } from '../pages/shards.tsx'
 import { SlosPage } from '../pages/slos.tsx'
 import { StreamPage } from '../pages/stream.tsx'
@@ -51,8 +51,8 @@ export const PAGES: ReadonlyMap<string, FunctionComponent> = new Map([
   ['consistency', ConsistencyPage],
   ['overrides', OverridesPage],
   ['jobs', JobsPage],
-  ['sagas', SagasPage],
-  ['saga', SagaPage],
+  ['workflows', WorkflowsPage],
+  ['workflow', WorkflowPage],
   ['dead-letters', DeadLettersPage],
   ['unknown-outcomes', UnknownOutcomesPage],
   ['leaders', LeadersPage],
@@ -74,7 +74,7 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
   Operate: [
     { page: 'overrides', label: 'Overrides', icon: 'pause', key: 'w', count: 'overrides' },
     { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q', count: 'lateQueues' },
-    { page: 'sagas', label: 'Sagas', icon: 'saga', key: 's', count: 'stuckSagas', detail: 'saga' },
+    { page: 'workflows', label: 'Workflows', icon: 'workflow', key: 's', count: 'stuckWorkflows', detail: 'workflow' },
     { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },
     {
       page: 'unknown-outcomes',

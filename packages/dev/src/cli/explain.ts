@@ -32,7 +32,7 @@ interface NamedOperation {
   /** For example, `orders>payments.authorize`. */
   readonly name: string
   readonly reference: EdgeOperation
-  /** Describes each use by a saga, a schedule or a leader. */
+  /** Describes each use by a workflow, a schedule or a leader. */
   readonly background: readonly string[]
   /** The file and line of the declaration, relative to the working directory. */
   readonly location: string | undefined

@@ -33,10 +33,10 @@ export interface Routes {
   /** A change needs either `id` or `all`. */
   'POST /api/jobs/retry': Route<JobSelection & { all?: boolean } & Change, ChangeResult>
   'POST /api/jobs/cancel': Route<JobSelection & { all?: boolean } & Change, ChangeResult>
-  'GET /api/sagas': Route<SagaQuery, Page<SagaSummary> & Gathered>
-  'GET /api/saga': Route<SagaRef, SagaDetails>
-  'POST /api/saga/retry': Route<SagaRef & Change, ChangeResult>
-  'POST /api/saga/cancel': Route<SagaRef & Change, ChangeResult>
+  'GET /api/workflows': Route<WorkflowQuery, Page<WorkflowSummary> & Gathered>
+  'GET /api/workflow': Route<WorkflowRef, WorkflowDetails>
+  'POST /api/workflow/retry': Route<WorkflowRef & Change, ChangeResult>
+  'POST /api/workflow/cancel': Route<WorkflowRef & Change, ChangeResult>
   'GET /api/dead-letters': Route<NoParameters, { groups: DeadLetterGroup[] } & Gathered>
   /** Previews a redrive: returns the first 50 letters that the selection matches. */
   'GET /api/dead-letters/preview': Route<DeadLetterSelection, DeadLetterPreview>
@@ -267,7 +267,7 @@ export interface Status {
   /** Numbers for the navigation. They can be a few seconds old. */
   readonly counts: {
     readonly deadLetters: number
-    readonly stuckSagas: number
+    readonly stuckWorkflows: number
     /** The queues in which a job is stuck, or has been due for over a minute. */
     readonly lateQueues: number
     readonly firingAlerts: number
@@ -563,17 +563,17 @@ export interface LogLine {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-// Sagas
+// Workflows
 
-/** Identifies one saga. */
-export interface SagaRef {
+/** Identifies one workflow. */
+export interface WorkflowRef {
   readonly service: string
   readonly name: string
   readonly id: string
 }
 
-/** `unmatched` means that events have arrived for a saga that has not started. */
-export type SagaStatus =
+/** `unmatched` means that events have arrived for a workflow that has not started. */
+export type WorkflowStatus =
   | 'running'
   | 'compensating'
   | 'completed'
@@ -581,17 +581,17 @@ export type SagaStatus =
   | 'abandoned'
   | 'unmatched'
 
-/** Sagas are listed by start time, newest first. */
-export interface SagaQuery extends Paging {
+/** Workflows are listed by start time, newest first. */
+export interface WorkflowQuery extends Paging {
   readonly service?: string
   readonly name?: string
   readonly id?: string
-  readonly status?: SagaStatus | 'unfinished' | 'stuck' | 'paused'
+  readonly status?: WorkflowStatus | 'unfinished' | 'stuck' | 'paused'
 }
 
-/** One line of a list of sagas. */
-export interface SagaSummary extends SagaRef {
-  readonly status: SagaStatus
+/** One line of a list of workflows. */
+export interface WorkflowSummary extends WorkflowRef {
+  readonly status: WorkflowStatus
   readonly key: string
   /** The steps in progress. */
   readonly activeSteps: readonly string[]
@@ -604,15 +604,15 @@ export interface SagaSummary extends SagaRef {
   readonly wakeAtMs: number | null
 }
 
-/** A saga with its steps and its audit entries. */
-export interface SagaDetails extends SagaSummary {
-  /** One sentence that says what the saga waits for, or how it ended. */
+/** A workflow with its steps and its audit entries. */
+export interface WorkflowDetails extends WorkflowSummary {
+  /** One sentence that says what the workflow waits for, or how it ended. */
   readonly explanation: string
   /** The steps that it has reached, and then the declared steps that it has not. */
-  readonly steps: SagaStep[]
+  readonly steps: WorkflowStep[]
   readonly canRetry: boolean
   readonly canCancel: boolean
-  /** The saga's state, or `null` if the admin token may not read payloads. */
+  /** The workflow's state, or `null` if the admin token may not read payloads. */
   readonly state: unknown
   readonly traceIds: string[]
   readonly audit: readonly {
@@ -623,8 +623,8 @@ export interface SagaDetails extends SagaSummary {
   }[]
 }
 
-/** One step of a saga, or one iteration of a step in a loop. */
-export interface SagaStep {
+/** One step of a workflow, or one iteration of a step in a loop. */
+export interface WorkflowStep {
   /** The name, with loop indexes, such as `reserve[2]`. */
   readonly path: string
   /** Such as `call`, `run` or `fanOut`. It is `unknown` if this release does not declare the step. */
@@ -815,7 +815,7 @@ export interface JobSummary {
     readonly message?: string | undefined
   } | null
   readonly error: string | null
-  /** The saga that started it. */
+  /** The workflow that started it. */
   readonly parent: { readonly name: string; readonly id: string } | null
   /** The trace that enqueued it. */
   readonly traceId: string | null
@@ -963,7 +963,7 @@ export type TimelineKind =
   | 'slo'
   | 'errors'
   | 'dead-letter'
-  | 'saga'
+  | 'workflow'
   /** A change by an operator. These entries are the audit log. */
   | 'operator'
 

@@ -12,17 +12,17 @@ import { declaredMapOf } from './declared-map.ts'
 import { parseExplorerRequest, sendRequest } from './explorer.ts'
 import type { FaultInjector } from './faults.ts'
 import { RequestError } from './request-error.ts'
-import { type Handlers, JOBS, SAGA, SELECTION } from './route.ts'
+import { type Handlers, JOBS, WORKFLOW, SELECTION } from './route.ts'
 import { addEntry } from './store/entries.ts'
 import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
 
 const CANCEL_MESSAGES = {
-  canceled: 'The saga was canceled. Its completed steps will be undone.',
-  pending: 'The pivot is in progress. The saga will be canceled only if the pivot fails.',
-  blocked: 'The cancellation is recorded, but has no effect while the saga cannot run.',
-  compensating: 'The saga is already being compensated.',
-  compensated: 'The saga has already been compensated.',
+  canceled: 'The workflow was canceled. Its completed steps will be undone.',
+  pending: 'The pivot is in progress. The workflow will be canceled only if the pivot fails.',
+  blocked: 'The cancellation is recorded, but has no effect while the workflow cannot run.',
+  compensating: 'The workflow is already being compensated.',
+  compensated: 'The workflow has already been compensated.',
 }
 
 const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
@@ -57,17 +57,17 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
       return { message: [`Canceled ${plural(count, 'job')}.`, ...notes].join(' ') }
     },
   },
-  'POST /api/saga/retry': {
-    parameters: [...SAGA, 'reason'],
+  'POST /api/workflow/retry': {
+    parameters: [...WORKFLOW, 'reason'],
     run: async (context, given) => {
-      await change(context, given, 'sagas.retry')
-      return { message: 'The saga is being retried now.' }
+      await change(context, given, 'workflows.retry')
+      return { message: 'The workflow is being retried now.' }
     },
   },
-  'POST /api/saga/cancel': {
-    parameters: [...SAGA, 'reason'],
+  'POST /api/workflow/cancel': {
+    parameters: [...WORKFLOW, 'reason'],
     run: async (context, given) => ({
-      message: CANCEL_MESSAGES[await change(context, given, 'sagas.cancel')],
+      message: CANCEL_MESSAGES[await change(context, given, 'workflows.cancel')],
     }),
   },
   'POST /api/dead-letters/redrive': {

@@ -1,7 +1,7 @@
 /**
  * The GET routes of the console's API.
  */
-import { SAGA_STATUSES, edgeOperations, type Parameters, type System } from 'holdfast/internal'
+import { WORKFLOW_STATUSES, edgeOperations, type Parameters, type System } from 'holdfast/internal'
 import type { Paging, Status, TimelineKind } from './api.ts'
 import {
   listDeadLetters,
@@ -18,12 +18,12 @@ import {
   type Handlers,
   isReadOnly,
   JOBS,
-  readSaga,
+  readWorkflow,
   readSelection,
-  SAGA,
+  WORKFLOW,
   SELECTION,
 } from './route.ts'
-import { listSagas, showSaga } from './sagas.ts'
+import { listWorkflows, showWorkflow } from './workflows.ts'
 import { listShardedServices } from './shards.ts'
 import { countUnknownOutcomes, listUnknownOutcomes } from './store/entries.ts'
 import { type Optional, PAGE_SIZE } from './store/filter.ts'
@@ -52,7 +52,7 @@ const TIMELINE_KINDS: readonly TimelineKind[] = [
   'slo',
   'errors',
   'dead-letter',
-  'saga',
+  'workflow',
   'operator',
 ]
 
@@ -145,20 +145,20 @@ export const READ_ROUTES: Handlers<'GET'> = {
       return { items, next: found.length > limit ? (items.at(-1)?.id ?? null) : null }
     },
   },
-  'GET /api/sagas': {
-    parameters: [...PAGING, ...SAGA, 'status'],
+  'GET /api/workflows': {
+    parameters: [...PAGING, ...WORKFLOW, 'status'],
     run: async (context, given) =>
-      listSagas(context, {
+      listWorkflows(context, {
         ...readPaging(given),
         service: given.optionalText('service'),
         name: given.optionalText('name'),
         id: given.optionalText('id'),
-        status: given.oneOf('status', SAGA_STATUSES),
+        status: given.oneOf('status', WORKFLOW_STATUSES),
       }),
   },
-  'GET /api/saga': {
-    parameters: SAGA,
-    run: async (context, given) => showSaga(context, readSaga(given)),
+  'GET /api/workflow': {
+    parameters: WORKFLOW,
+    run: async (context, given) => showWorkflow(context, readWorkflow(given)),
   },
   'GET /api/dead-letters': { parameters: [], run: listDeadLetters },
   'GET /api/dead-letters/preview': {
@@ -241,7 +241,7 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     },
     counts: {
       deadLetters: sum(databases.flatMap(({ outbox }) => outbox.map((each) => each.deadLetters))),
-      stuckSagas: sum(databases.flatMap(({ sagas }) => sagas.map((each) => each.stuck))),
+      stuckWorkflows: sum(databases.flatMap(({ workflows }) => workflows.map((each) => each.stuck))),
       lateQueues: databases
         .flatMap(({ jobs = [] }) => jobs)
         .filter(({ ageMs, stuck }) => stuck > 0 || ageMs > MINUTE_MS).length,
@@ -264,5 +264,5 @@ function adviseOn({ services }: System, edge: string): string {
   if (operation?.kind === 'query') return 'A query changes nothing, so there is nothing to repair.'
   return operation?.idempotencyKey === undefined
     ? "The command may have taken effect, and repeating it could apply it twice. Check the callee's records first."
-    : 'The command may have taken effect. Repeating it with the same idempotency key is safe, and a saga does that by itself.'
+    : 'The command may have taken effect. Repeating it with the same idempotency key is safe, and a workflow does that by itself.'
 }

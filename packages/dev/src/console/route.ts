@@ -2,7 +2,7 @@
  * The type of a route's handler, and the parameters that several routes share.
  */
 import type { Parameters } from 'holdfast/internal'
-import type { DeadLetterSelection, Routes, SagaRef } from './api.ts'
+import type { DeadLetterSelection, Routes, WorkflowRef } from './api.ts'
 import type { ConsoleContext } from './context.ts'
 import type { Optional } from './store/filter.ts'
 
@@ -17,8 +17,8 @@ export type Handlers<Method extends string> = {
   readonly [Name in keyof Routes & `${Method} ${string}`]: Handler<Routes[Name]['response']>
 }
 
-/** The parameters that identify a saga. */
-export const SAGA: readonly string[] = ['service', 'name', 'id']
+/** The parameters that identify a workflow. */
+export const WORKFLOW: readonly string[] = ['service', 'name', 'id']
 
 /** The parameters that select jobs. */
 export const JOBS: readonly string[] = ['service', 'name', 'id', 'status', 'tenant', 'error']
@@ -26,8 +26,8 @@ export const JOBS: readonly string[] = ['service', 'name', 'id', 'status', 'tena
 /** The parameters that select dead letters. */
 export const SELECTION: readonly string[] = ['service', 'edge', 'event', 'cause', 'id']
 
-/** Reads the parameters in `SAGA`. */
-export function readSaga(given: Parameters): SagaRef {
+/** Reads the parameters in `WORKFLOW`. */
+export function readWorkflow(given: Parameters): WorkflowRef {
   return { service: given.text('service'), name: given.text('name'), id: given.text('id') }
 }
 

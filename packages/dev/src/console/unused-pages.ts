@@ -16,7 +16,7 @@ export function listUnusedPages(
   const isUsed = {
     slos: declares(({ objectives }) => objectives),
     jobs: declares(({ jobs }) => jobs) || reports(({ database }) => database?.jobs),
-    sagas: declares(({ sagas }) => sagas) || reports(({ database }) => database?.sagas),
+    workflows: declares(({ workflows }) => workflows) || reports(({ database }) => database?.workflows),
     'dead-letters': eventEdges.length > 0,
     'unknown-outcomes': declares(({ uses }) => uses),
     leaders: declares(({ leaders, schedules }) => [...leaders, ...schedules]),

@@ -1,7 +1,7 @@
 /**
- * The background work of a service as the map sees it: its jobs, sagas, schedules, leaders and read models.
+ * The background work of a service as the map sees it: its jobs, workflows, schedules, leaders and read models.
  *
- * Sagas, leaders and followers declare the operations that they call. A job or a schedule with a
+ * Workflows, leaders and followers declare the operations that they call. A job or a schedule with a
  * prepare phase does not, so it is assumed to call every operation that none of them declares.
  */
 import {
@@ -15,8 +15,8 @@ import {
   type Projection,
   projectionOperation,
   type RetryPolicy,
-  type Saga,
-  type SagaStep,
+  type Workflow,
+  type WorkflowStep,
   type Schedule,
   scheduleOperation,
   type Service,
@@ -48,7 +48,7 @@ type StepDetails =
     }
   | {
       readonly kind: 'child' | 'fanOut'
-      /** For example, `job export` or `saga refund`. */
+      /** For example, `job export` or `workflow refund`. */
       readonly child: string
       readonly concurrency: number
       readonly isCompensated: boolean
@@ -59,7 +59,7 @@ type StepDetails =
       readonly kind: 'wait'
       readonly events: readonly string[]
       readonly timeoutMs: number
-      /** If false, a timeout compensates the saga. */
+      /** If false, a timeout compensates the workflow. */
       readonly handlesTimeout: boolean
     }
   | { readonly kind: 'parallel' | 'group'; readonly branches: Branches }
@@ -68,10 +68,10 @@ type StepDetails =
 /** The steps inside a step. Only `parallel` has more than one branch. */
 type Branches = readonly (readonly StepNode[])[]
 
-/** One step of a saga. */
+/** One step of a workflow. */
 export type StepNode = StepDetails & {
   readonly name: string
-  readonly phase: SagaStep['phase']
+  readonly phase: WorkflowStep['phase']
   readonly isConditional: boolean
 }
 
@@ -82,10 +82,10 @@ interface BackgroundNode {
   readonly name: string
 }
 
-/** A saga and its steps, in order. */
-export interface SagaNode extends BackgroundNode {
+/** A workflow and its steps, in order. */
+export interface WorkflowNode extends BackgroundNode {
   readonly steps: readonly StepNode[]
-  readonly declared: Saga
+  readonly declared: Workflow
 }
 
 /** A declared job. The job of a `run` step appears as that step instead. */
@@ -129,21 +129,21 @@ export interface FollowerNode extends BackgroundNode {
   readonly events: readonly string[]
 }
 
-/** The jobs, sagas, schedules, leaders, projections and followers of a system. */
+/** The jobs, workflows, schedules, leaders, projections and followers of a system. */
 export interface BackgroundWork {
   readonly jobs: readonly JobNode[]
-  readonly sagas: readonly SagaNode[]
+  readonly workflows: readonly WorkflowNode[]
   readonly schedules: readonly ScheduleNode[]
   readonly leaders: readonly LeaderNode[]
   readonly projections: readonly ProjectionNode[]
   readonly followers: readonly FollowerNode[]
 }
 
-/** A job, saga, schedule, leader or follower that uses a call edge. */
+/** A job, workflow, schedule, leader or follower that uses a call edge. */
 export interface BackgroundCaller {
-  readonly kind: 'job' | 'saga' | 'schedule' | 'leader' | 'follower'
+  readonly kind: 'job' | 'workflow' | 'schedule' | 'leader' | 'follower'
   readonly name: string
-  /** True if a saga uses the edge only to compensate a step. */
+  /** True if a workflow uses the edge only to compensate a step. */
   readonly isCompensation: boolean
 }
 
@@ -151,8 +151,8 @@ export interface BackgroundCaller {
 export function buildBackgroundWork(services: readonly Service[]): BackgroundWork {
   return {
     jobs: services.flatMap(buildJobs),
-    sagas: services.flatMap(({ name: service, sagas }) =>
-      sagas.map((declared) => {
+    workflows: services.flatMap(({ name: service, workflows }) =>
+      workflows.map((declared) => {
         const { name } = declared
         const steps = buildSteps(service, declared.steps)
         return { id: `${service}:${name}`, service, name, steps, declared }
@@ -226,22 +226,22 @@ export function listSteps(steps: readonly StepNode[]): readonly StepNode[] {
   )
 }
 
-/** Returns the names of the service's sagas that wait for an event, such as `risk.cleared`. */
-export function findWaitingSagas({ sagas }: Service, event: string): readonly string[] {
-  const waits = (step: SagaStep): boolean => step.kind === 'wait' && eventsOf(step).includes(event)
-  return sagas.filter(({ steps }) => flattenSteps(steps).some(waits)).map(({ name }) => name)
+/** Returns the names of the service's workflows that wait for an event, such as `risk.cleared`. */
+export function findWaitingWorkflows({ workflows }: Service, event: string): readonly string[] {
+  const waits = (step: WorkflowStep): boolean => step.kind === 'wait' && eventsOf(step).includes(event)
+  return workflows.filter(({ steps }) => flattenSteps(steps).some(waits)).map(({ name }) => name)
 }
 
 function findDeclaringCallers(
-  { sagas, leaders, followers }: Service,
+  { workflows, leaders, followers }: Service,
   reference: EdgeOperation,
 ): readonly BackgroundCaller[] {
   return [
-    ...sagas.flatMap(({ name, steps }): BackgroundCaller[] => {
+    ...workflows.flatMap(({ name, steps }): BackgroundCaller[] => {
       const calls = flattenSteps(steps).filter((step) => step.kind === 'call')
       const isStep = calls.some(({ operation }) => operation === reference)
       const isUsed = isStep || calls.some((step) => step.compensation?.operation === reference)
-      return isUsed ? [{ kind: 'saga', name, isCompensation: !isStep }] : []
+      return isUsed ? [{ kind: 'workflow', name, isCompensation: !isStep }] : []
     }),
     ...leaders
       .filter(({ calls }) => calls.some(({ operation }) => operation === reference))
@@ -262,7 +262,7 @@ function buildSchedule(owner: Service, declared: Schedule): ScheduleNode {
 
 function buildJobs(owner: Service): readonly JobNode[] {
   return owner.jobs
-    .filter(({ saga, schedule }) => (saga ?? schedule) === undefined)
+    .filter(({ workflow, schedule }) => (workflow ?? schedule) === undefined)
     .map((declared) => {
       const { service, name, version, timeoutMs, retry, concurrency, rate, breaker } = declared
       const [id, calls] = [jobOperation(declared), listAssumedCalls(owner)]
@@ -279,7 +279,7 @@ function listAssumedCalls(owner: Service): readonly string[] {
   return [...new Set(edges)]
 }
 
-function buildSteps(service: string, steps: readonly SagaStep[]): readonly StepNode[] {
+function buildSteps(service: string, steps: readonly WorkflowStep[]): readonly StepNode[] {
   return steps.map((step) => ({
     name: step.name,
     phase: step.phase,
@@ -288,7 +288,7 @@ function buildSteps(service: string, steps: readonly SagaStep[]): readonly StepN
   }))
 }
 
-function buildDetails(service: string, step: SagaStep): StepDetails {
+function buildDetails(service: string, step: WorkflowStep): StepDetails {
   const { retry } = step
   if (step.kind === 'call') {
     const compensation = step.compensation && buildCall(service, step.compensation.operation)
@@ -301,9 +301,9 @@ function buildDetails(service: string, step: SagaStep): StepDetails {
     return { kind: 'run', isCompensated, retry, timeoutMs: step.attemptTimeoutMs }
   }
   if ('child' in step) {
-    const isSaga = 'steps' in step.child
-    const child = `${isSaga ? 'saga' : 'job'} ${step.child.name}`
-    const isCompensated = isSaga && step.isCompensated
+    const isWorkflow = 'steps' in step.child
+    const child = `${isWorkflow ? 'workflow' : 'job'} ${step.child.name}`
+    const isCompensated = isWorkflow && step.isCompensated
     return { kind: step.kind, child, concurrency: step.concurrency, isCompensated }
   }
   if (step.kind === 'sleep')
@@ -317,7 +317,7 @@ function buildDetails(service: string, step: SagaStep): StepDetails {
   return { kind: step.kind, max: step.max, branches: [buildSteps(service, step.steps)] }
 }
 
-function eventsOf({ signals }: Extract<SagaStep, { kind: 'wait' }>): readonly string[] {
+function eventsOf({ signals }: Extract<WorkflowStep, { kind: 'wait' }>): readonly string[] {
   return signals.map(({ event }) => `${event.contract}.${event.name}`)
 }
 

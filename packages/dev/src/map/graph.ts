@@ -7,7 +7,7 @@
  * A declaration lists the edges of a service, but not which handler uses which edge. The graph
  * therefore overestimates: a handler that can make calls is assumed to call each operation that its
  * service uses once, and a handler that can emit is assumed to emit every event. The `causes`
- * option replaces this estimate for individual handlers. An operation that a saga, a leader or a
+ * option replaces this estimate for individual handlers. An operation that a workflow, a leader or a
  * follower declares is assumed to be in `uses` for that reason, and is left out of the estimate.
  *
  * Invariants:
@@ -38,7 +38,7 @@ import {
   type BackgroundWork,
   buildBackgroundWork,
   findBackgroundCallers,
-  findWaitingSagas,
+  findWaitingWorkflows,
   isAssumedCaller,
 } from './background.ts'
 import { keyName } from './render/key-name.ts'
@@ -60,7 +60,7 @@ export interface CallEdge {
   readonly policy: EdgePolicySummary
   /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
-  /** The jobs, sagas, schedules, leaders and followers that use the edge. */
+  /** The jobs, workflows, schedules, leaders and followers that use the edge. */
   readonly backgroundCallers: readonly BackgroundCaller[]
 }
 
@@ -78,7 +78,7 @@ export interface EventEdge {
   readonly orderedBy: string | undefined
   /** Set if the event bypasses the message broker, because the target is a foreign service or has chosen HTTP. */
   readonly isPushed?: true
-  /** The names of the target's sagas that wait for the event. */
+  /** The names of the target's workflows that wait for the event. */
   readonly awaitedBy: readonly string[]
   /** Present if the event is read from, or published on, a topic that other programs use. */
   readonly topic?: { readonly name: string; readonly isPublished: boolean }
@@ -233,7 +233,7 @@ export function mergeEdgesByName(calls: readonly CallEdge[]): ReadonlyMap<string
   return merged
 }
 
-/** Returns true if a saga uses the edge only to compensate a step. */
+/** Returns true if a workflow uses the edge only to compensate a step. */
 export function isCompensation({ backgroundCallers }: CallEdge): boolean {
   return backgroundCallers.some((each) => each.isCompensation)
 }
@@ -303,7 +303,7 @@ function buildEventEdges(
       }),
       awaitedBy: isForeign(service)
         ? []
-        : findWaitingSagas(service, `${event.contract}.${event.name}`),
+        : findWaitingWorkflows(service, `${event.contract}.${event.name}`),
       ...(event.topic && {
         orderedBy: 'key',
         topic: { name: event.topic.name, isPublished: false },

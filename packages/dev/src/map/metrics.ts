@@ -14,7 +14,7 @@ export interface CallMetrics extends Latency {
   readonly fit: AttemptsThatFit
   /** The worst-case number of calls in flight, or `undefined` if the edge's rate is unknown. */
   readonly inFlight: number | undefined
-  /** True if sagas, schedules or leaders use the edge, and no handler of a request or event does. */
+  /** True if workflows, schedules or leaders use the edge, and no handler of a request or event does. */
   readonly isBackgroundOnly: boolean
 }
 

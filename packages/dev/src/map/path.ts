@@ -7,7 +7,7 @@
  * subscribers. The services that they reach are listed in `asyncDependencies`, and each
  * subscription starts its own path.
  *
- * No response waits for a saga, a schedule or a leader either. An operation that only they call
+ * No response waits for a workflow, a schedule or a leader either. An operation that only they call
  * starts its own path, so that thresholds still apply to it.
  */
 import { RETRY_DEFAULT, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
@@ -34,7 +34,7 @@ export interface Path {
   /** For example, `POST /orders` or `event inventory.reserved`. */
   readonly entryPoint: string
   readonly isEvent: boolean
-  /** True if only sagas, schedules or leaders call the handler. */
+  /** True if only workflows, schedules or leaders call the handler. */
   readonly isBackground: boolean
   /** The longest time that the handler waits for its dependencies, excluding its own work. */
   readonly waits: Latency & { readonly path: readonly string[] }
@@ -42,7 +42,7 @@ export interface Path {
     readonly path: readonly string[]
     /** The default number of attempts before an event is dead-lettered. It is 1 for a request. */
     readonly deliveries: number
-    /** The most attempts in one call from a saga, a schedule or a leader. It is 1 without one. */
+    /** The most attempts in one call from a workflow, a schedule or a leader. It is 1 without one. */
     readonly callerAttempts: number
   }
   readonly depth: { readonly calls: number; readonly path: readonly string[] }
@@ -52,7 +52,7 @@ export interface Path {
    */
   readonly fanOut: { readonly calls: number; readonly tailRatio: number }
   readonly availability: PathAvailability
-  /** The services that the path reaches only asynchronously, through events and sagas. */
+  /** The services that the path reaches only asynchronously, through events and workflows. */
   readonly asyncDependencies: readonly string[]
 }
 
@@ -89,7 +89,7 @@ interface PathContext {
   readonly assumptions: Assumptions
   readonly waits: readonly Latency[]
   readonly depths: readonly number[]
-  /** For each handler, the handlers that it triggers through calls, events and sagas. */
+  /** For each handler, the handlers that it triggers through calls, events and workflows. */
   readonly triggers: readonly (readonly number[])[]
   readonly backgroundCallees: ReadonlyMap<string, number>
   readonly availabilityOf: (handler: string) => PathAvailability
@@ -208,7 +208,7 @@ function fanOutOf(loads: ReadonlyMap<number, Load>, root: number): Path['fanOut'
 
 /**
  * Returns, for each handler, the indexes of its callees, of the subscribers to its events, and of
- * the callees of the sagas that it can start. A query cannot start a saga.
+ * the callees of the workflows that it can start. A query cannot start a workflow.
  */
 function findTriggeredHandlers(
   { calls }: Graph,
@@ -216,12 +216,12 @@ function findTriggeredHandlers(
   indexes: ReadonlyMap<string, number>,
 ): readonly (readonly number[])[] {
   const subscribers = Map.groupBy(handlers.keys(), (index) => at(handlers, index).subscribesTo)
-  const sagaCalls = Map.groupBy(
-    calls.filter(({ backgroundCallers }) => backgroundCallers.some(({ kind }) => kind === 'saga')),
+  const workflowCalls = Map.groupBy(
+    calls.filter(({ backgroundCallers }) => backgroundCallers.some(({ kind }) => kind === 'workflow')),
     ({ source }) => source,
   )
   return handlers.map(({ emits, kind, service }, index) => [
-    ...(kind === 'query' ? [] : (sagaCalls.get(service) ?? [])).map((edge) =>
+    ...(kind === 'query' ? [] : (workflowCalls.get(service) ?? [])).map((edge) =>
       get(indexes, calleeName(edge)),
     ),
     ...at(steps, index).map(({ to }) => to),
@@ -229,7 +229,7 @@ function findTriggeredHandlers(
   ])
 }
 
-/** Returns the services that the path reaches only through events and sagas. */
+/** Returns the services that the path reaches only through events and workflows. */
 function findAsyncDependencies(
   { callGraph, triggers }: PathContext,
   loads: ReadonlyMap<number, Load>,

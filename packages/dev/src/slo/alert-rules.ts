@@ -171,7 +171,7 @@ function jobAlerts(system: string): readonly Rule[] {
 
 function operationAlerts(system: string): readonly Rule[] {
   const deadLetters = select('deadLetters', { system })
-  const stuck = select('sagas', { system, state: 'stuck' })
+  const stuck = select('workflows', { system, state: 'stuck' })
   return [
     {
       alert: 'HoldfastEventsStuck',
@@ -206,15 +206,15 @@ function operationAlerts(system: string): readonly Rule[] {
       },
     },
     {
-      alert: 'HoldfastSagasStuck',
-      expr: `${aggregate('max', ['system', 'service', 'saga'], stuck)} > 0`,
-      // A saga that is stuck on an outage continues by itself when the outage ends.
+      alert: 'HoldfastWorkflowsStuck',
+      expr: `${aggregate('max', ['system', 'service', 'workflow'], stuck)} > 0`,
+      // A workflow that is stuck on an outage continues by itself when the outage ends.
       for: '10m',
       labels: { severity: 'ticket' },
       annotations: {
-        summary: `{{ $labels.${prometheusLabel('saga')} }} sagas are stuck`,
-        description: 'Run `holdfast sagas list --status stuck` to see why.',
-        runbook: runbook('sagas-are-stuck'),
+        summary: `{{ $labels.${prometheusLabel('workflow')} }} workflows are stuck`,
+        description: 'Run `holdfast workflows list --status stuck` to see why.',
+        runbook: runbook('workflows-are-stuck'),
       },
     },
   ]

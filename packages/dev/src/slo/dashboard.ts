@@ -114,10 +114,10 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
         ],
       ),
       ...onlyIf(
-        services.some(({ sagas }) => sagas.length > 0),
+        services.some(({ workflows }) => workflows.length > 0),
         [
-          gauge('Unfinished sagas', 'max', ['sagas'], ['service', 'saga', 'state']),
-          rate('Saga changes', 'sagaChanges', ['service', 'saga', 'change']),
+          gauge('Unfinished workflows', 'max', ['workflows'], ['service', 'workflow', 'state']),
+          rate('Workflow changes', 'workflowChanges', ['service', 'workflow', 'change']),
         ],
       ),
       ...onlyIf(hasLeases, [gauge('Held leases', 'sum', ['leasesHeld'], ['service', 'lease'])]),

@@ -123,7 +123,7 @@ export interface TestSystem extends AsyncDisposable {
   /** Returns the state of a stub, which the test may change. Each reset creates a new one. */
   readonly state: ReadState
   /**
-   * Waits until all due events are handled, projections are current, and every saga has ended or is
+   * Waits until all due events are handled, projections are current, and every workflow has ended or is
    * waiting for a timer or a signal. It waits for retries, and for jobs that are due or running, but
    * not for a job's delay, `retryAfter` or rate limit.
    *
@@ -132,7 +132,7 @@ export interface TestSystem extends AsyncDisposable {
   settle(): Promise<void>
   /**
    * Moves every clock forward by a duration or to a date, including `Date` in handlers and `now()` in
-   * SQL. Delayed events, jobs, saga timers and up to 100 slots of each schedule run in order, each at
+   * SQL. Delayed events, jobs, workflow timers and up to 100 slots of each schedule run in order, each at
    * its time. Work that is running at the end gets up to 12 more seconds.
    *
    * @throws if the date is in the past.

@@ -11,7 +11,7 @@ import { addDevCommands } from './dev-commands.ts'
 import { addProjectionCommands } from './projections/projection-commands.ts'
 import { addReconcileCommands } from './reconcile/reconcile-commands.ts'
 import { addJobCommands } from './jobs/job-commands.ts'
-import { addSagaCommands } from './sagas/saga-commands.ts'
+import { addWorkflowCommands } from './workflows/workflow-commands.ts'
 import { addKafkaCommands } from './kafka/kafka-commands.ts'
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
@@ -100,7 +100,7 @@ function addOperationalCommands(cli: Command): void {
     cli.command('overrides').description('pause or throttle work during an incident'),
   )
   addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
-  addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
+  addWorkflowCommands(cli.command('workflows').description('inspect, retry, cancel and pause workflows'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(
     cli.command('schedules').description('inspect, run and backfill cron schedules'),

@@ -34,9 +34,9 @@ test('S1: each group leaves room for its neighbors', async () => {
   const { flood } = setUp()
 
   const granted = [
-    await flood({ kind: 'sagas', operation: 'a', account: 'evil' }),
-    await flood({ kind: 'sagas', operation: 'a', account: 'acme' }),
-    await flood({ kind: 'sagas', operation: 'b' }),
+    await flood({ kind: 'workflows', operation: 'a', account: 'evil' }),
+    await flood({ kind: 'workflows', operation: 'a', account: 'acme' }),
+    await flood({ kind: 'workflows', operation: 'b' }),
     await flood({ kind: 'events', operation: 'c' }),
     await flood({ kind: 'jobs', operation: 'd' }),
     await flood({ operation: 'request', account: 'evil' }),
@@ -59,7 +59,7 @@ test('S1: a pool of one connection admits every kind of work', async () => {
 test('S3: a free place goes to the account that holds the fewest', async () => {
   const { flood, running } = setUp()
   for (const account of ['evil', 'worse', 'acme'])
-    await flood({ kind: 'sagas', operation: 'a', account })
+    await flood({ kind: 'workflows', operation: 'a', account })
 
   running[0]?.end()
   await settle()
@@ -72,7 +72,7 @@ test('S3: a free place goes to the account that holds the fewest', async () => {
 
 test('a wait that times out names the limit, but not the account', async () => {
   const { flood, run, timeouts } = setUp()
-  const claim = { kind: 'sagas', operation: 'a', account: 'evil' } as const
+  const claim = { kind: 'workflows', operation: 'a', account: 'evil' } as const
   await flood(claim)
 
   const waiting = run(claim)
@@ -86,15 +86,15 @@ test('a wait that times out names the limit, but not the account', async () => {
 
 test('S1, S3: an operation with a high concurrency leaves room for requests, and yields to its neighbors', async () => {
   const { flood, running } = setUp()
-  const saga = { kind: 'sagas', operation: 'b' } as const
+  const workflow = { kind: 'workflows', operation: 'b' } as const
 
   const granted = [
     await flood({ kind: 'events', operation: 'a', concurrency: 64 }),
-    await flood(saga),
+    await flood(workflow),
   ]
   running[0]?.end()
   await settle()
 
   assert.deepEqual(granted, [9, 0])
-  assert.equal(running.at(-1)?.claim, saga)
+  assert.equal(running.at(-1)?.claim, workflow)
 })

@@ -17,7 +17,7 @@
  * - `application-data`: uses a table of the framework that holds the application's data.
  * - `independent-write`: does not look like a write, and what it writes does not depend on the application's rows.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
- * - `saga-poll`: looks for sagas that are due or expired. A printed trace hides it.
+ * - `workflow-poll`: looks for workflows that are due or expired. A printed trace hides it.
  * - `job-poll`: does the same for jobs and server-sent events, or renews the leases of jobs.
  */
 export type StatementTag =
@@ -30,7 +30,7 @@ export type StatementTag =
   | 'application-data'
   | 'independent-write'
   | 'unlogged'
-  | 'saga-poll'
+  | 'workflow-poll'
   | 'job-poll'
 
 /** Returns the comment that gives a statement a tag. */

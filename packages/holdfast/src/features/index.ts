@@ -9,7 +9,7 @@ import type { JobResults, ScheduleResults } from './jobs/index.ts'
 import type { KafkaResults } from './kafka/index.ts'
 import type { LeaderResults } from './leaders/index.ts'
 import type { ReconciliationResults } from './reconciliation/index.ts'
-import type { SagaResults } from './sagas/index.ts'
+import type { WorkflowResults } from './workflows/index.ts'
 import { type ShardResults, shardingFeature } from './sharding/index.ts'
 
 /** Migrations, checks, hooks and workers run in this order. */
@@ -18,7 +18,7 @@ export const FEATURES: readonly Feature[] = [...BASE_FEATURES, shardingFeature]
 /** The result of each operator action, by its name. */
 export type OperationResults = CoreResults &
   JobResults &
-  SagaResults &
+  WorkflowResults &
   StreamResults &
   ProjectionResults &
   ScheduleResults &
@@ -27,4 +27,4 @@ export type OperationResults = CoreResults &
   ReconciliationResults &
   ShardResults
 
-export { SAGA_STATUSES } from './sagas/index.ts'
+export { WORKFLOW_STATUSES } from './workflows/index.ts'

@@ -15,7 +15,7 @@ import type { DatabaseSnapshot, GaugeReader } from './metrics/index.ts'
 import type { Target } from './overrides/targets.ts'
 import type { CreateDatabaseHost, ServiceDatabases } from './service-databases.ts'
 
-/** An optional part of Holdfast, such as sagas or jobs. */
+/** An optional part of Holdfast, such as workflows or jobs. */
 export interface Feature {
   /** Also names its rows in `hf.migration`, so it never changes. */
   readonly name: string
@@ -46,7 +46,7 @@ export interface Feature {
   readonly dueWork?: DueWork | readonly DueWork[]
   /** The timestamp that the simulator has to renew when it skips time. */
   readonly heartbeat?: Heartbeat
-  /** Its operator actions by name, such as `sagas.retry` (`admin/registry.ts`). */
+  /** Its operator actions by name, such as `workflows.retry` (`admin/registry.ts`). */
   readonly operations?: Readonly<Record<string, AdminOperation>>
   overrideTargets?(service: Service): readonly Target[]
   readonly gauges?: GaugeReader

@@ -479,7 +479,7 @@ function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
 }
 
 /**
- * Describes what is wrong with the versions of an event or a saga's state, if anything. Each version from the oldest
+ * Describes what is wrong with the versions of an event or a workflow's state, if anything. Each version from the oldest
  * supported one needs an upcaster to the next.
  */
 export function checkVersions(

@@ -27,7 +27,7 @@ import type { Logger } from './logger.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal, PrincipalContext } from './principal.ts'
 import type { ProjectionReader } from './event-sourcing/projection.ts'
-import type { SagaReader, SagaWaiter, SagaWriter } from './sagas/saga-client.ts'
+import type { WorkflowReader, WorkflowWaiter, WorkflowWriter } from './workflows/workflow-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 import type { StreamFeed, StreamReader, StreamWriter } from './event-sourcing/stream-client.ts'
@@ -145,8 +145,8 @@ export interface CallOptions {
 export interface BasePrepareContext<Tx = unknown> {
   /** Calls an operation through one of the edges in the service's `uses`. */
   readonly call: Call
-  /** Reads and awaits this service's sagas. */
-  readonly sagas: SagaWaiter
+  /** Reads and awaits this service's workflows. */
+  readonly workflows: WorkflowWaiter
   /** Reads this service's jobs. */
   readonly jobs: JobReader
   /** Returns one of the service's `dependencies`. */
@@ -184,8 +184,8 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
   readonly emit: Emit<C>
   /** Sends a server-sent event of at most 16 KiB to a channel's clients, if the transaction commits. */
   readonly push: Push<C>
-  /** Starts, reads and cancels this service's sagas in the transaction. */
-  readonly sagas: SagaWriter
+  /** Starts, reads and cancels this service's workflows in the transaction. */
+  readonly workflows: WorkflowWriter
   /** Enqueues, reads and cancels this service's jobs in the transaction. */
   readonly jobs: JobWriter
   /** Reads and appends to this service's streams in the transaction. */
@@ -237,8 +237,8 @@ export interface QueryContext<Op, Tx> {
   readonly tx: Tx
   /** Sets headers and cookies for a client of the public route. */
   readonly response: HttpResponse
-  /** Reads this service's sagas. */
-  readonly sagas: SagaReader
+  /** Reads this service's workflows. */
+  readonly workflows: WorkflowReader
   /** Reads this service's jobs. */
   readonly jobs: JobReader
   /** Reads this service's streams. */

@@ -244,14 +244,14 @@ export {
 } from './http-route.ts'
 export type { HttpRoute } from './contract.ts'
 export {
-  type Saga,
-  saga,
-  SAGA_RETENTION_MS_DEFAULT,
-  type SagaConcurrency,
-  sagaOperations,
-  type SagaOptions,
-  sagaSignals,
-} from './sagas/saga.ts'
+  type Workflow,
+  workflow,
+  WORKFLOW_RETENTION_MS_DEFAULT,
+  type WorkflowConcurrency,
+  workflowOperations,
+  type WorkflowOptions,
+  workflowSignals,
+} from './workflows/workflow.ts'
 export {
   type CallStep,
   childrenOf,
@@ -262,23 +262,23 @@ export {
   type RunStep,
   type LocalStep,
   type LoopStep,
-  type SagaStep,
+  type WorkflowStep,
   type SleepStep,
   type StepFunction,
   type WaitStep,
-} from './sagas/saga-builder.ts'
+} from './workflows/workflow-builder.ts'
 export type {
-  CancelSagaResult,
-  SagaFailure,
-  SagaReader,
-  SagaReference,
-  SagaSnapshot,
-  SagaStatus,
-  SagaWaiter,
-  SagaWriter,
-  StartedSaga,
-} from './sagas/saga-client.ts'
-export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './sagas/saga-steps.ts'
+  CancelWorkflowResult,
+  WorkflowFailure,
+  WorkflowReader,
+  WorkflowReference,
+  WorkflowSnapshot,
+  WorkflowStatus,
+  WorkflowWaiter,
+  WorkflowWriter,
+  StartedWorkflow,
+} from './workflows/workflow-client.ts'
+export type { WorkflowAbort, WorkflowRetry, Steps, StepsWithPivot } from './workflows/workflow-steps.ts'
 export type { Upcasters } from './contract.ts'
 export {
   leader,
@@ -388,7 +388,7 @@ export {
   type ListOptions,
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
-export { stepJobName } from './sagas/step-jobs.ts'
+export { stepJobName } from './workflows/step-jobs.ts'
 export {
   type Channel,
   type Chunks,

@@ -1,5 +1,5 @@
 /**
- * A principal is the end user that a request, event or saga acts for. A contract declares its
+ * A principal is the end user that a request, event or workflow acts for. A contract declares its
  * schema (ADR 0044).
  */
 import { HoldfastError } from '../base/errors/index.ts'

@@ -1,5 +1,5 @@
 /**
- * The limits of durable retries, which sagas and jobs share.
+ * The limits of durable retries, which workflows and jobs share.
  */
 import type { Duration } from '../base/time/index.ts'
 import { assertKnownOptions, assertPositiveInteger, optionMs } from './options.ts'

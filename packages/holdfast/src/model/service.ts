@@ -32,9 +32,9 @@ import type { Reconciliation } from './reconciliation/reconciliation.ts'
 import { toLeader } from './reconciliation/reconciliation-leader.ts'
 import { assertRecordsAvoidProjections } from './reconciliation/record-queries.ts'
 import { routeShape } from './route.ts'
-import type { Saga } from './sagas/saga.ts'
-import { assertSagasBelong, withSagaSubscriptions } from './sagas/service-sagas.ts'
-import { stepJobsOf } from './sagas/step-jobs.ts'
+import type { Workflow } from './workflows/workflow.ts'
+import { assertWorkflowsBelong, withWorkflowSubscriptions } from './workflows/service-workflows.ts'
+import { stepJobsOf } from './workflows/step-jobs.ts'
 import { scheduleJobOf } from './schedules/schedule-job.ts'
 import { assertDistinctSchedules, type Schedule } from './schedules/schedule.ts'
 import { assertShardKeys, type ShardKeyTable } from './sharding/shard-keys.ts'
@@ -82,8 +82,8 @@ export interface ServiceOptions<
   readonly handlers: Handlers
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
-  /** The sagas that this service runs. It subscribes to the events that they wait for. */
-  readonly sagas?: readonly Saga[]
+  /** The workflows that this service runs. It subscribes to the events that they wait for. */
+  readonly workflows?: readonly Workflow[]
   /** The background functions of this service, declared with `job`. */
   readonly jobs?: readonly Job[]
   /** The event-sourced streams that this service stores, declared with `stream`. */
@@ -150,8 +150,8 @@ export interface Service extends ServiceAuth {
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
-  readonly sagas: readonly Saga[]
-  /** The declared jobs, and those of the sagas' `run` steps and of the schedules. */
+  readonly workflows: readonly Workflow[]
+  /** The declared jobs, and those of the workflows' `run` steps and of the schedules. */
   readonly jobs: readonly Job[]
   readonly streams: readonly Stream[]
   readonly projections: readonly Projection[]
@@ -193,10 +193,10 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
   >
   assertImplementsContract(contract, definitions)
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
-  const { sagas = [], jobs = [], schedules = [] } = options
+  const { workflows = [], jobs = [], schedules = [] } = options
   assertDistinctSchedules(where, schedules)
   assertJobsBelong(contract['~contract'].name, jobs)
-  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [], jobs)
+  assertWorkflowsBelong(contract['~contract'].name, workflows, options.uses ?? [], jobs)
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
   assertLeadersFit(where, leaders, options.uses ?? [])
   const subscriptions = withFollowerSubscriptions(where, options)
@@ -218,11 +218,11 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
-    subscriptions: withSagaSubscriptions(subscriptions, sagas),
-    sagas,
+    subscriptions: withWorkflowSubscriptions(subscriptions, workflows),
+    workflows,
     jobs: [
       ...jobs,
-      ...sagas.flatMap(stepJobsOf),
+      ...workflows.flatMap(stepJobsOf),
       ...schedules.map((each) => scheduleJobOf(contract['~contract'].name, each)),
     ],
     streams: checkStreams(contract, options.streams ?? []),
@@ -311,7 +311,7 @@ const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable']
 const OPTIONS: readonly string[] = [
   'handlers',
   'subscriptions',
-  'sagas',
+  'workflows',
   'jobs',
   'streams',
   'projections',

@@ -64,8 +64,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */
   readonly follower?: string
-  /** True if the event is also passed to the sagas that wait for it, in the same transaction. */
-  readonly isAwaitedBySaga?: boolean
+  /** True if the event is also passed to the workflows that wait for it, in the same transaction. */
+  readonly isAwaitedByWorkflow?: boolean
   /** Present in a sharded service. */
   readonly shardBy?: ShardKeyFunction
   /**

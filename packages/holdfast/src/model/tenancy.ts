@@ -55,7 +55,7 @@ export interface Tenancy<C extends Contract = Contract> {
   /**
    * The entry points that may run statements without a tenant, and then see no tenant's rows: a
    * command or query (`'signUp'`), a subscription (`'billing.invoiced'`), `'schedule:NAME'`,
-   * `'leader:NAME'`, `'job:NAME'` or `'saga:NAME'`. Anywhere else, such a statement throws HF_HANDLER_FAILED.
+   * `'leader:NAME'`, `'job:NAME'` or `'workflow:NAME'`. Anywhere else, such a statement throws HF_HANDLER_FAILED.
    *
    * @defaultValue none
    */
@@ -75,7 +75,7 @@ export interface BackgroundWork {
   readonly schedules?: readonly { readonly name: string }[]
   readonly leaders?: readonly { readonly name: string }[]
   readonly jobs?: readonly { readonly name: string }[]
-  readonly sagas?: readonly { readonly name: string }[]
+  readonly workflows?: readonly { readonly name: string }[]
 }
 
 /** Converts an operation's name in logs, such as `notes@sweep`, to its name in `withoutTenant`. */
@@ -83,7 +83,7 @@ export function entryPointOf(operation: string): string {
   const [, separator, name = operation] = /^[^.<@:#]+([.<@:#])([^/]+)/.exec(operation) ?? []
   if (separator === '@') return `schedule:${name}`
   if (separator === '#') return `job:${name}`
-  return separator === ':' ? `saga:${name}` : name
+  return separator === ':' ? `workflow:${name}` : name
 }
 
 /** Checks that the service states what its work without a user does (U7). */
@@ -91,7 +91,7 @@ export function findTenantProblems(
   contract: Contract,
   { webhooks = {}, withoutTenant = [] }: ServiceTenancy,
   authorize: Readonly<Record<string, unknown>>,
-  { subscriptions = [], schedules = [], leaders = [], sagas = [], jobs = [] }: BackgroundWork,
+  { subscriptions = [], schedules = [], leaders = [], workflows = [], jobs = [] }: BackgroundWork,
 ): readonly string[] {
   const list: unknown = withoutTenant
   if (!Array.isArray(list)) return ['tenancy.withoutTenant must be an array of names']
@@ -108,7 +108,7 @@ export function findTenantProblems(
     ...subscriptions.map(({ event }) => `${event.contract}.${event.name}`),
     ...recurring,
     ...jobs.map(({ name }) => `job:${name}`),
-    ...sagas.map(({ name }) => `saga:${name}`),
+    ...workflows.map(({ name }) => `workflow:${name}`),
   ]
   const derived = new Map<string, unknown>(Object.entries(webhooks))
   const isUnlisted = (name: string): boolean => !withoutTenant.includes(name)

@@ -9,7 +9,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { assert } from '../base/errors/index.ts'
 import type { Deadline } from '../base/time/index.ts'
 import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
-import type { SagaAttempt } from '../base/world/index.ts'
+import type { WorkflowAttempt } from '../base/world/index.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */
@@ -27,7 +27,7 @@ export interface PublicClient {
 }
 
 /** The kinds of work that a service does without a request. */
-export type BackgroundKind = 'events' | 'sagas' | 'jobs' | 'projections' | 'leaders'
+export type BackgroundKind = 'events' | 'workflows' | 'jobs' | 'projections' | 'leaders'
 
 /** Holds the context of the current operation. */
 export interface OperationContext {
@@ -70,8 +70,8 @@ export interface OperationContext {
   }
   /** Set while an upload or a download runs. Together, they can use only a part of the connections. */
   readonly isTransfer?: boolean
-  /** Set while a saga performs a step. Outgoing requests carry it. */
-  readonly sagaAttempt?: SagaAttempt
+  /** Set while a workflow performs a step. Outgoing requests carry it. */
+  readonly workflowAttempt?: WorkflowAttempt
   /** Marks the response as degraded, because it may lack changes that are up to `ageMs` old. */
   readonly onStaleRead?: (ageMs: number) => void
 }

@@ -7,7 +7,7 @@
 import { isOverrideText } from '../policy/index.ts'
 import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
-import type { JobChange, SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
+import type { JobChange, WorkflowChange, TelemetryEvent, TelemetryListener } from './events.ts'
 import type { LogLevel, LogRecord } from './log.ts'
 import { acceptsLevel, describeContext, type LogSink, writeRecord } from './logger.ts'
 import { redactFields } from './redact.ts'
@@ -57,7 +57,7 @@ export function toEventRecord(event: TelemetryEvent, timeMs: number): LogRecord 
   return toRecord(event, { timeMs, level: levelOf(event), message: messageOf(event) }, 0)
 }
 
-const SAGA_LEVELS: Partial<Record<SagaChange, LogLevel>> = {
+const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
   stuck: 'error',
   'step-failed': 'warn',
   'signal-dropped': 'warn',
@@ -85,7 +85,7 @@ function levelOf(event: TelemetryEvent): LogLevel {
   if (event.type === 'call.completed') return event.code === undefined ? 'debug' : 'warn'
   if (event.type === 'event.delivery_failed')
     return event.retryInMs === undefined ? 'error' : 'warn'
-  if (event.type === 'saga') return SAGA_LEVELS[event.change] ?? 'debug'
+  if (event.type === 'workflow') return WORKFLOW_LEVELS[event.change] ?? 'debug'
   if (event.type === 'job') return JOB_LEVELS[event.change] ?? 'debug'
   return LEVELS[event.type] ?? 'info'
 }
@@ -104,7 +104,7 @@ const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
 function messageOf(event: TelemetryEvent): string {
   if (event.type === 'error') return 'operation failed'
   if (event.type === 'lifecycle') return `service ${event.phase}`
-  if (event.type === 'saga' || event.type === 'job' || event.type === 'lease')
+  if (event.type === 'workflow' || event.type === 'job' || event.type === 'lease')
     return `${event.type} ${event.change}`
   if (event.type === 'event.delivery_failed' && event.retryInMs === undefined)
     return 'event dead-lettered'

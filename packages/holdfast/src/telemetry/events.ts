@@ -16,8 +16,8 @@ export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'
  */
 export type ReadReason = 'declared' | 'behind' | 'unavailable' | 'conflict' | 'no-position'
 
-/** What happened to a saga. */
-export type SagaChange =
+/** What happened to a workflow. */
+export type WorkflowChange =
   | 'started'
   | 'step-started'
   | 'step-completed'
@@ -180,12 +180,12 @@ export type TelemetryEvent =
       readonly error: string
     }
   | {
-      /** A saga changed. The change has been committed. */
-      readonly type: 'saga'
+      /** A workflow changed. The change has been committed. */
+      readonly type: 'workflow'
       readonly service: string
-      readonly saga: string
+      readonly workflow: string
       readonly id: string
-      readonly change: SagaChange
+      readonly change: WorkflowChange
       /** The step's name and loop indexes, such as `reserve[2]`. */
       readonly step: string | undefined
       /** The error or reason. It can include the message of an error that a step threw. */

@@ -16,7 +16,7 @@ export {
 export type {
   ReadReason,
   JobChange,
-  SagaChange,
+  WorkflowChange,
   TelemetryEvent,
   TelemetryListener,
 } from './events.ts'

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { hash, scryptSync } from 'node:crypto'
 import { test } from 'node:test'
-import { command, contract, edge, saga, service, system } from 'holdfast'
+import { command, contract, edge, workflow, service, system } from 'holdfast'
 import { z } from 'zod'
-import { startSaga } from 'holdfast/node'
+import { startWorkflow } from 'holdfast/node'
 import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { IdempotencyKeyDeriver } from '../../../../packages/holdfast/src/rpc/client/derived-keys.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
@@ -27,7 +27,7 @@ const declared = {
   service: accountService,
   system: system('passwords', { services: [accountService] }),
 }
-const onboarding = saga(accounts, noDatabase, {
+const onboarding = workflow(accounts, noDatabase, {
   name: 'onboarding',
   state: input,
   id: ({ email }) => email,
@@ -64,19 +64,19 @@ for (const engine of engines) {
     ])
   })
 
-  test(`${engine.name}: a saga has a slow hash of a state with a password, and compares it`, async (t) => {
+  test(`${engine.name}: a workflow has a slow hash of a state with a password, and compares it`, async (t) => {
     const database = await createDatabaseWithTables(engine, 'select 1')
     t.after(() => database.close())
     await migrate(database, [{ number: 1, name: 'tables', sql: 'select 1' }], ALL_FEATURES)
     const start = async (state: z.infer<typeof input>): Promise<boolean> =>
-      (await startSaga(database, onboarding, state)).isNew
+      (await startWorkflow(database, onboarding, state)).isNew
 
     assert.deepEqual([await start(ada), await start(ada)], [true, false])
-    await assert.rejects(start({ ...ada, password: 'another' }), { code: 'HF_SAGA_CONFLICT' })
+    await assert.rejects(start({ ...ada, password: 'another' }), { code: 'HF_WORKFLOW_CONFLICT' })
     await start({ email: 'ben' })
 
     const { rows } = await database.query(
-      `select encode(fingerprint, 'hex') as hex from hf.saga order by id`,
+      `select encode(fingerprint, 'hex') as hex from hf.workflow order by id`,
     )
     assert.deepEqual(rows, [
       { hex: slowHash(JSON.stringify(ada), `onboarding\0${ada.email}\0`).slice(0, 32) },

@@ -1,5 +1,5 @@
 /**
- * `desk` has every feature that an operator can change, and its saga and its event always fail.
+ * `desk` has every feature that an operator can change, and its workflow and its event always fail.
  * `books` has none of them.
  */
 import {
@@ -12,7 +12,7 @@ import {
   projection,
   reconcile,
   recordsQuery,
-  saga,
+  workflow,
   schedule,
   selectRecords,
   service,
@@ -52,7 +52,7 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     ? sharded(plain, { tables: { total: 'id' }, buckets: 2, shards: ['a', 'b'] })
     : plain
   const ifSharded = <T>(shardBy: T) => (isSharded ? { shardBy } : {})
-  const file = saga(desk, database, {
+  const file = workflow(desk, database, {
     name: 'file',
     state: Item,
     id: ({ id }) => id,
@@ -87,7 +87,7 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
     authorize: { open: 'anyone' },
     ...ifSharded({ open: ({ input }: { input: { key: string } }) => input.key }),
     jobs: [remind, scan],
-    sagas: [file],
+    workflows: [file],
     streams: [counter],
     projections: [projection('totals', { streams: [counter], tables: ['total'], apply() {} })],
     schedules: [schedule('yearly', { cron: '0 3 1 1 *' }, () => {})],
@@ -100,10 +100,10 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
       }),
     ],
     handlers: {
-      async open({ input, emit, jobs, sagas }) {
+      async open({ input, emit, jobs, workflows }) {
         emit.opened(input)
         await jobs.enqueue(scan, input)
-        await sagas.start(file, input)
+        await workflows.start(file, input)
       },
     },
   })

@@ -1,5 +1,5 @@
 /**
- * Payloads reached the log and the read-only admin token through the errors of saga steps and wrapped
+ * Payloads reached the log and the read-only admin token through the errors of workflow steps and wrapped
  * functions, and through keys. Lines could also hold an unlimited amount of memory.
  */
 import assert from 'node:assert/strict'
@@ -15,7 +15,7 @@ import {
   event,
   HoldfastError,
   query,
-  saga,
+  workflow,
   service,
   sql,
   subscribe,
@@ -47,7 +47,7 @@ const users = contract('users', {
   added: event({ payload: User, orderingKey: ({ email }) => email }),
 })
 
-const welcome = saga(users, database, {
+const welcome = workflow(users, database, {
   name: 'welcome',
   state: User,
   id: ({ id }) => id,
@@ -62,12 +62,12 @@ const welcome = saga(users, database, {
 const directory = system('directory', {
   services: [
     service(users, database, {
-      sagas: [welcome],
+      workflows: [welcome],
       authorize: { add: 'anyone' },
       handlers: {
-        add: async ({ input, emit, sagas }) => {
+        add: async ({ input, emit, workflows }) => {
           emit.added(input)
-          await sagas.start(welcome, input)
+          await workflows.start(welcome, input)
         },
       },
     }),
@@ -83,7 +83,7 @@ const directory = system('directory', {
   ],
 })
 
-test('failing sagas and dead letters show no payload to the log or a read-only token', async (t) => {
+test('failing workflows and dead letters show no payload to the log or a read-only token', async (t) => {
   const logs: LogRecord[] = []
   const running = await serve(directory, {
     environment: {
@@ -107,19 +107,19 @@ test('failing sagas and dead letters show no payload to the log or a read-only t
   const admin = async (method: string, parameters: object): Promise<string> =>
     post(`${running.adminOrigin}/v1/${method}`, { service: 'users', ...parameters })
   const hasFailed = (id: string): boolean =>
-    logs.some(({ message, fields }) => message === 'saga step-failed' && fields['id'] === id)
+    logs.some(({ message, fields }) => message === 'workflow step-failed' && fields['id'] === id)
 
   await post(`${running.origin}/users`, { id: 'orm', email: `orm.${EMAIL}` })
   await post(`${running.origin}/users`, { id: 'json', email: EMAIL })
-  await eventually('both sagas have failed', () => hasFailed('orm') && hasFailed('json'))
+  await eventually('both workflows have failed', () => hasFailed('orm') && hasFailed('json'))
   await eventually('both events are dead letters', async () =>
     (await admin('deadLetters.preview', { edge: 'users>mail' })).includes('"count":2'),
   )
 
   const texts = {
     logs: JSON.stringify(logs),
-    list: await admin('sagas.list', {}),
-    saga: await admin('sagas.show', { name: 'welcome', id: 'orm' }),
+    list: await admin('workflows.list', {}),
+    workflow: await admin('workflows.show', { name: 'welcome', id: 'orm' }),
     letters: await admin('deadLetters.preview', { edge: 'users>mail' }),
   }
   const leaks = Object.entries(texts).filter(([, text]) => text.includes(EMAIL))

@@ -1,7 +1,7 @@
 /**
- * A checkout saga with every form of compensation, into which one realistic bug can be built.
+ * A checkout workflow with every form of compensation, into which one realistic bug can be built.
  */
-import { command, compensation, contract, edge, saga, service, sql, system } from 'holdfast'
+import { command, compensation, contract, edge, workflow, service, sql, system } from 'holdfast'
 import type { Scenario } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
@@ -18,12 +18,12 @@ const Refund = z.object({ orderId: z.string(), customer: z.string() })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const BOOK = 'insert into ledger values ($1, $2)'
 
-/** The service that runs the saga. */
+/** The service that runs the workflow. */
 export const shop = contract('shop', {
   place: command({ input: Order, idempotencyKey: (o) => o.orderId }),
 })
 
-/** Creates the contract of the service that the saga calls. */
+/** Creates the contract of the service that the workflow calls. */
 export function createPartnerContract(bug?: Bug) {
   const keyed = { input: Order, idempotencyKey: 'from-caller' } as const
   return contract('partner', {
@@ -76,7 +76,7 @@ function createPartner(bug: Bug | undefined) {
 /** Creates the system, which is correct unless it is given a bug. */
 export function createCheckout(bug?: Bug) {
   const { partnerService, api } = createPartner(bug)
-  const checkout = saga(shop, database, {
+  const checkout = workflow(shop, database, {
     name: 'checkout',
     state: Order,
     id: ({ orderId }) => orderId,
@@ -109,8 +109,8 @@ export function createCheckout(bug?: Bug) {
   })
   const shopService = service(shop, database, {
     uses: [api],
-    sagas: [checkout],
-    handlers: { place: async ({ input, sagas }) => void (await sagas.start(checkout, input)) },
+    workflows: [checkout],
+    handlers: { place: async ({ input, workflows }) => void (await workflows.start(checkout, input)) },
   })
   return system('checkout', { services: [shopService, partnerService] })
 }

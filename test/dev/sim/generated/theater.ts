@@ -1,5 +1,5 @@
 /**
- * A theater with users, tenants, a saga and a payment provider, in which one bug can be turned on.
+ * A theater with users, tenants, a workflow and a payment provider, in which one bug can be turned on.
  */
 import {
   command,
@@ -8,7 +8,7 @@ import {
   external,
   query,
   requirePrincipal,
-  saga,
+  workflow,
   service,
   sql,
   system,
@@ -67,7 +67,7 @@ const toBank = edge(bank, { only: 'all', deadline: '2s' })
 const ADD_SEATS = 'update shows set seats = seats + $2 where name = $1'
 
 export function createTheater(bug?: Bug) {
-  const sponsoring = saga(theater, database, {
+  const sponsoring = workflow(theater, database, {
     name: 'sponsoring',
     state: Seats.extend({ id: z.string() }),
     id: ({ id }) => id,
@@ -85,7 +85,7 @@ export function createTheater(bug?: Bug) {
   })
   const own = service(theater, database, {
     uses: [toBank],
-    sagas: [sponsoring],
+    workflows: [sponsoring],
     authenticate: jwt({ toPrincipal: (claims) => ({ id: claims.sub, tenant: claims['tenant'] }) }),
     authorize: {
       book: 'authenticated',
@@ -138,8 +138,8 @@ export function createTheater(bug?: Bug) {
         },
         () => {},
       ),
-      sponsor: async ({ input, sagas }) =>
-        void (await sagas.start(sponsoring, { ...input, id: crypto.randomUUID() })),
+      sponsor: async ({ input, workflows }) =>
+        void (await workflows.start(sponsoring, { ...input, id: crypto.randomUUID() })),
     },
   })
   return system('theater', {

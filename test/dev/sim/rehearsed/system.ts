@@ -6,7 +6,7 @@ import {
   contract,
   event,
   query,
-  saga,
+  workflow,
   schedule,
   service,
   sharded,
@@ -29,7 +29,7 @@ export const notes = contract(
     read: query({ input: Work, output: z.string() }),
     prepared: command(keyed),
     viaEvent: command(keyed),
-    viaSaga: command(keyed),
+    viaWorkflow: command(keyed),
     requested: event({ payload: Work, orderingKey: ({ owner }) => owner }),
   },
   { principal: z.object({ id: z.string(), tenant: z.string() }) },
@@ -45,7 +45,7 @@ async function run(tx: SqlExecutor, { owner, text }: z.infer<typeof Work>): Prom
   return JSON.stringify((await tx.query(text, text.includes('$1') ? [owner] : [])).rows)
 }
 
-const later = saga(notes, database, {
+const later = workflow(notes, database, {
   name: 'later',
   state: Work,
   id: ({ owner }) => owner,
@@ -60,13 +60,13 @@ export function createNotes(options: { scheduled?: string; hasTenancy?: boolean 
   const { scheduled, hasTenancy = false } = options
   const notesService = service(notes, database, {
     ...(hasTenancy && { tenancy: { role: 'notes_tenant' } }),
-    sagas: [later],
+    workflows: [later],
     shardBy: {
       write: byOwner,
       read: byOwner,
       prepared: byOwner,
       viaEvent: byOwner,
-      viaSaga: byOwner,
+      viaWorkflow: byOwner,
     },
     handlers: {
       write: async ({ tx, input }) => run(tx, input),
@@ -76,7 +76,7 @@ export function createNotes(options: { scheduled?: string; hasTenancy?: boolean 
         () => {},
       ),
       viaEvent: ({ emit, input }) => emit.requested(input),
-      viaSaga: async ({ sagas, input }) => void (await sagas.start(later, input)),
+      viaWorkflow: async ({ workflows, input }) => void (await workflows.start(later, input)),
     },
     subscriptions: [
       subscribe(notes.requested, async ({ tx, event: work }) => void (await run(tx, work)), {

@@ -1,6 +1,6 @@
 /**
  * A sharded bank with every kind of state that must move with a bucket: rows, idempotency records,
- * ordered and delayed events, dead letters, and sagas that call, sleep and wait for an event.
+ * ordered and delayed events, dead letters, and workflows that call, sleep and wait for an event.
  */
 import assert from 'node:assert/strict'
 import {
@@ -10,7 +10,7 @@ import {
   edge,
   event,
   query,
-  saga,
+  workflow,
   scatterGather,
   service,
   sharded,
@@ -63,7 +63,7 @@ async function post(tx: SqlExecutor, account: string, what: string, cents: numbe
 
 const reviews = edge(audit, { only: ['review', 'withdraw'], deadline: '2s' })
 
-const hold = saga(bank, database, {
+const hold = workflow(bank, database, {
   name: 'hold',
   state: Request,
   id: ({ id }) => id,
@@ -96,7 +96,7 @@ const byAccount = ({ input }: { input: { account: string } }): string => input.a
 
 const bankService = service(bank, database, {
   uses: [reviews],
-  sagas: [hold],
+  workflows: [hold],
   shardBy: { deposit: byAccount, hold: byAccount, version: byAccount, accounts: 'all-shards' },
   handlers: {
     deposit: async ({ tx, input, emit }) => {
@@ -104,8 +104,8 @@ const bankService = service(bank, database, {
       emit.posted(posted)
       return posted.version
     },
-    hold: async ({ input, sagas, emit }) => {
-      await sagas.start(hold, input)
+    hold: async ({ input, workflows, emit }) => {
+      await workflows.start(hold, input)
       emit.reminded(input, { delay: '1s' })
     },
     version: async ({ tx, input }) => {
@@ -156,7 +156,7 @@ const auditService = service(
 
 export const shardedBank = system('sharded', { services: [bankService, auditService] })
 
-/** The entries that the acknowledged requests must have caused, and the IDs of their sagas. */
+/** The entries that the acknowledged requests must have caused, and the IDs of their workflows. */
 let expected = { entries: [] as string[], holds: [] as string[] }
 
 /** Deposits, and checks that a read and a listing that follow it see the deposit once. */
@@ -171,7 +171,7 @@ export async function deposit(w: WorkloadContext, request: Request): Promise<voi
   expected.entries.push(`deposit ${request.id}`)
 }
 
-/** Each account starts a saga and makes deposits. At the end, the first deposit is sent again. */
+/** Each account starts a workflow and makes deposits. At the end, the first deposit is sent again. */
 export function bankScenario(size: { accounts: number; deposits: number }): Scenario {
   const useAccount = async (w: WorkloadContext, account: string): Promise<void> => {
     const client = w.client(bank)
@@ -213,12 +213,12 @@ export function bankScenario(size: { accounts: number; deposits: number }): Scen
           expected.entries.toSorted(),
         )
       },
-      'each saga has ended, and each of its steps has taken effect once': async ({ sql: read }) => {
+      'each workflow has ended, and each of its steps has taken effect once': async ({ sql: read }) => {
         const rows = await read('bank')`
           select id, status, cancel_reason is not null as is_canceled,
             (select string_agg(split_part(what, ' ', 1), ' ' order by version)
              from entries where what ~ ('^(take|return|settle) ' || id || '$')) as steps
-          from hf.saga where name = 'hold'`
+          from hf.workflow where name = 'hold'`
         assert.deepEqual(rows.map(({ id }) => String(id)).toSorted(), expected.holds.toSorted())
         for (const { status, steps, is_canceled: isCanceled } of rows)
           if (status === 'completed') assert.equal(steps, 'take settle')

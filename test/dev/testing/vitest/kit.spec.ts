@@ -17,7 +17,7 @@ beforeEach(() => app.reset())
 afterEach(() => void vi.useRealTimers())
 afterAll(() => app.stop())
 
-test.for([1, 2])('a saga runs on a fresh system, run %i', async () => {
+test.for([1, 2])('a workflow runs on a fresh system, run %i', async () => {
   await ada.book({ id: 'b1', cents: 100 })
   await app.settle()
 

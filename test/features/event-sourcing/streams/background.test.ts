@@ -1,11 +1,11 @@
-/** Tests that subscriptions, saga steps and schedules append exactly once, in the simulator. */
+/** Tests that subscriptions, workflow steps and schedules append exactly once, in the simulator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   command,
   contract,
   event,
-  saga,
+  workflow,
   schedule,
   service,
   stream,
@@ -33,16 +33,16 @@ async function note(streams: StreamWriter, by: string, id: string): Promise<void
   await streams.append(notes, by, { type: 'noted', data: { id, by } }, { expectedVersion })
 }
 
-const job = saga(jobs, database, {
+const job = workflow(jobs, database, {
   name: 'job',
   state: Job,
   id: ({ id }) => id,
-  steps: (steps) => steps.local('note', ({ streams, id }) => note(streams, 'saga', id)),
+  steps: (steps) => steps.local('note', ({ streams, id }) => note(streams, 'workflow', id)),
 })
 
 const jobsService = service(jobs, database, {
   streams: [notes],
-  sagas: [job],
+  workflows: [job],
   subscriptions: [
     subscribe(jobs.started, ({ streams, event: { id } }) => note(streams, 'subscription', id)),
   ],
@@ -52,14 +52,14 @@ const jobsService = service(jobs, database, {
     ),
   ],
   handlers: {
-    start: async ({ sagas, emit, input }) => {
-      await sagas.start(job, input)
+    start: async ({ workflows, emit, input }) => {
+      await workflows.start(job, input)
       emit.started(input)
     },
   },
 })
 
-test('background work appends once for each event, saga and slot', async () => {
+test('background work appends once for each event, workflow and slot', async () => {
   const result = await simulate(system('jobs', { services: [jobsService] }), {
     seeds: 3,
     instances: { jobs: 2 },
@@ -78,7 +78,7 @@ test('background work appends once for each event, saga and slot', async () => {
           from hf.stream_event group by 1 order by 1`
         assert.deepEqual(
           rows.map((row) => row['by']),
-          ['saga', 'schedule', 'subscription'],
+          ['workflow', 'schedule', 'subscription'],
         )
         for (const { by, events, different } of rows)
           assert.deepEqual([events, different], by === 'schedule' ? [events, events] : [4, 4])

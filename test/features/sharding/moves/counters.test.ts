@@ -74,7 +74,7 @@ test('the target takes over the subscriptions and settings that it has missed', 
     'a',
     `insert into hf.subscription values ('wallets>early', 'wallets.deposited');
      insert into hf.idempotency_scope values ('wallets.removed', 'caller');
-     insert into hf.saga_control values ('bonus', true, 3)
+     insert into hf.workflow_control values ('bonus', true, 3)
        on conflict (name) do update set is_paused = true, max_concurrency = 3`,
   )
   const late = `insert into hf.subscription values ('wallets>late', 'wallets.deposited')`
@@ -96,7 +96,7 @@ test('the target takes over the subscriptions and settings that it has missed', 
     ),
     ['wallets>early', 'wallets>late'],
   )
-  for (const table of ['idempotency_scope', 'saga_control']) {
+  for (const table of ['idempotency_scope', 'workflow_control']) {
     const select = `select each::text from hf.${table} as each order by 1`
     assert.deepEqual(await rig.column('b', select), await rig.column('a', select))
   }

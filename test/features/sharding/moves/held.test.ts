@@ -69,22 +69,22 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await rig.assertIntact()
   })
 
-  test(`${engine.name}: idempotency records and sagas from before sharding follow their key`, async () => {
+  test(`${engine.name}: idempotency records and workflows from before sharding follow their key`, async () => {
     await using rig = await open(engine)
     const owner = rig.ownerIn(1)
     const request = await rig.deposit(owner)
     await rig.call('scheduleBonus', { owner })
-    await rig.script('a', 'update hf.inbox set bucket = -1; update hf.saga set bucket = -1')
+    await rig.script('a', 'update hf.inbox set bucket = -1; update hf.workflow set bucket = -1')
     await rig.script(
       'a',
-      `insert into hf.saga_step select name, id, 0, '{}', null, -1 from hf.saga`,
+      `insert into hf.workflow_step select name, id, 0, '{}', null, -1 from hf.workflow`,
     )
 
     await rig.move({ buckets: [1], to: 'b' })
 
     await rig.repeat(request)
-    assert.deepEqual(await rig.column('b', 'select id from hf.saga'), [owner])
-    assert.deepEqual(await rig.column('b', 'select id from hf.saga_step'), [owner])
+    assert.deepEqual(await rig.column('b', 'select id from hf.workflow'), [owner])
+    assert.deepEqual(await rig.column('b', 'select id from hf.workflow_step'), [owner])
     await rig.assertIntact()
   })
 
@@ -105,7 +105,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     for (const owner of [busy, busy, sleeper]) await rig.deposit(owner)
     for (const operation of ['remind', 'scheduleBonus'])
       await rig.call(operation, { owner: sleeper })
-    const sleeping = `select from hf.saga where name = 'bonus' and wake_at > now() + interval '30 minutes'`
+    const sleeping = `select from hf.workflow where name = 'bonus' and wake_at > now() + interval '30 minutes'`
     await eventually(async () => (await rig.column('a', sleeping)).length === 1)
 
     await rig.move({ buckets: [1, 2], to: 'b' })
@@ -120,7 +120,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     assert.equal((await rig.column('b', sleeping)).length, 1)
     await rig.script(
       'b',
-      `update hf.saga set wake_at = now(), progress = jsonb_set(progress, '{steps,0,dueAtMs}', '0')`,
+      `update hf.workflow set wake_at = now(), progress = jsonb_set(progress, '{steps,0,dueAtMs}', '0')`,
     )
     await eventually(async () => (await rig.call('balance', { owner: sleeper })) === 101)
   })
@@ -133,7 +133,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
       // Statements that only record progress or read are not worth a move of their own.
       let changes = 0
       isKilled = await rig.runAndKill(id, (sent) => {
-        if (/set phase|update hf\.saga set \(|shard_route|delete from public/.test(sent))
+        if (/set phase|update hf\.workflow set \(|shard_route|delete from public/.test(sent))
           changes += 1
         return changes > bucket
       })

@@ -1,5 +1,5 @@
 /**
- * Tests that the timers of sagas and the order of undelivered events survive a cut-over.
+ * Tests that the timers of workflows and the order of undelivered events survive a cut-over.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,10 +9,10 @@ import { openOnServers } from './servers.ts'
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const
 
 const TIMERS = `
-  select extract(epoch from wake_at)::text from hf.saga
+  select extract(epoch from wake_at)::text from hf.workflow
   where name = 'bonus' and owner is null and not is_ready`
 
-test('a saga keeps its timer through a cut-over that fails and one that completes', async () => {
+test('a workflow keeps its timer through a cut-over that fails and one that completes', async () => {
   await using rig = await openOnServers(2)
   await rig.call('scheduleBonus', { owner: rig.ownerIn(1) })
   await eventually(async () => (await rig.column('a', TIMERS)).length === 1)

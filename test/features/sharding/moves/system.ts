@@ -7,7 +7,7 @@ import {
   contract,
   event,
   query,
-  saga,
+  workflow,
   type Service,
   service,
   sharded,
@@ -65,7 +65,7 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
     buckets: BUCKETS,
     shards,
   })
-  const bonus = saga(wallets, database, {
+  const bonus = workflow(wallets, database, {
     name: 'bonus',
     state: Owner,
     id: ({ owner }) => owner,
@@ -76,7 +76,7 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
       }),
   })
   const walletService = service(wallets, database, {
-    sagas: [bonus],
+    workflows: [bonus],
     shardBy: {
       deposit: byOwner,
       balance: byOwner,
@@ -103,7 +103,7 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
       remind: ({ input: { owner }, emit }) =>
         emit.deposited({ owner, balance: -1 }, { delay: '1h', cancelId: owner }),
       forget: ({ input, emit }) => emit.deposited.cancel(input.owner),
-      scheduleBonus: async ({ input, sagas }) => void (await sagas.start(bonus, input)),
+      scheduleBonus: async ({ input, workflows }) => void (await workflows.start(bonus, input)),
     },
   })
   const audit = service(contract('audit', {}), plain, {

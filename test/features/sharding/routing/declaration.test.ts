@@ -13,7 +13,7 @@ import {
   projection,
   query,
   recordsQuery,
-  saga,
+  workflow,
   selectRecords,
   service,
   sharded,
@@ -104,22 +104,22 @@ describe('the declaration of a sharded service', () => {
     }, /'api.done' needs shardBy/)
   })
 
-  test('needs a shard key for each saga, and for each event that it waits for', () => {
+  test('needs a shard key for each workflow, and for each event that it waits for', () => {
     // @ts-expect-error -- shardBy is missing.
-    const withoutKey = saga(api, database, { ...base, steps: (steps) => steps.sleep('rest', '1s') })
+    const withoutKey = workflow(api, database, { ...base, steps: (steps) => steps.sleep('rest', '1s') })
     const wait = { id: () => 'id', timeout: '1s' } as const
-    const waiting = saga(api, database, {
+    const waiting = workflow(api, database, {
       ...base,
       shardBy: ({ state }) => state.key,
       // @ts-expect-error -- shardBy is missing.
       steps: (steps) => steps.waitFor('done', api.done, wait),
     })
     assert.throws(
-      () => service(api, database, { handlers, shardBy, sagas: [withoutKey] }),
-      /saga 's' needs shardBy/,
+      () => service(api, database, { handlers, shardBy, workflows: [withoutKey] }),
+      /workflow 's' needs shardBy/,
     )
     assert.throws(
-      () => service(api, database, { handlers, shardBy, sagas: [waiting] }),
+      () => service(api, database, { handlers, shardBy, workflows: [waiting] }),
       /waits for 'api.done' needs shardBy/,
     )
   })

@@ -26,7 +26,7 @@ const owners = async (given: Record<string, string>) =>
   (await diagnose(shop, given)).find(({ check }) => check === 'shard-owners')
 
 describe('operating a sharded service', () => {
-  test('migrate, doctor, sagas and dead-letters cover every shard, and ignore old copies', async () => {
+  test('migrate, doctor, workflows and dead-letters cover every shard, and ignore old copies', async () => {
     await using rig = await Rig.create()
     const environment = { DATABASE_URL_CARTS: rig.url('a'), DATABASE_URL_CARTS__B: rig.url('b') }
     const run = async (...args: string[]) =>
@@ -52,7 +52,7 @@ describe('operating a sharded service', () => {
     await rig.database('a').query(PARK_OUTBOX_SQL)
     await rig.move(0, 'a', 'b')
 
-    assert.equal((await run('sagas', 'cancel', 'checkout', 'order')).result, 'canceled')
+    assert.equal((await run('workflows', 'cancel', 'checkout', 'order')).result, 'canceled')
     assert.deepEqual(
       (await run('dead-letters', 'redrive', '--yes')).services.map(
         ({ redriven }: { redriven: number }) => redriven,
@@ -173,27 +173,27 @@ describe('shards that were restored to different times', () => {
     await (await rig.start()).call(carts.add, { customer, note: 'after' })
   })
 
-  test('a running service closes the outdated copy on a new server before its sagas run', async () => {
+  test('a running service closes the outdated copy on a new server before its workflows run', async () => {
     await using rig = await Rig.create()
     const read = async (text: string) => (await rig.database('a').query(text)).rows
     const has = async (text: string) => (await read(`select from ${text}`)).length > 0
     await (await rig.start()).call(carts.checkout, { customer, note: 'order' })
-    await waitUntil('the saga waits', () =>
-      has(`hf.saga where wake_at > now() + interval '30 min'`),
+    await waitUntil('the workflow waits', () =>
+      has(`hf.workflow where wake_at > now() + interval '30 min'`),
     )
     await waitUntil('a is checked', () => has('hf.shard_identity where checked_server is not null'))
     await rig.move(0, 'a', 'b')
-    const before = await read('select token, bucket from hf.saga')
+    const before = await read('select token, bucket from hf.workflow')
 
-    // The saga has no bucket yet, as in a backup from before the service's first move.
+    // The workflow has no bucket yet, as in a backup from before the service's first move.
     await script(
       rig,
       'a',
-      `${REWIND_SOURCE}; update hf.saga set wake_at = now(), bucket = -1;
+      `${REWIND_SOURCE}; update hf.workflow set wake_at = now(), bucket = -1;
        update hf.shard_identity set checked_server = 'another'`,
     )
 
     await waitUntil('the copy is closed', () => has(`hf.shard_bucket where state = 'moved'`))
-    assert.deepEqual(await read('select token, bucket from hf.saga'), before)
+    assert.deepEqual(await read('select token, bucket from hf.workflow'), before)
   })
 })

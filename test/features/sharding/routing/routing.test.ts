@@ -34,7 +34,7 @@ describe('a sharded service', () => {
     )
   })
 
-  test('bad keys are rejected: an empty shard key, one idempotency key for two shard keys, and a saga of another key', async () => {
+  test('bad keys are rejected: an empty shard key, one idempotency key for two shard keys, and a workflow of another key', async () => {
     await using rig = await Rig.create()
     const { call } = await rig.start()
 
@@ -111,7 +111,7 @@ describe('a sharded service', () => {
     await assert.rejects(call(carts.all, { isFiltered: false }), { code: 'HF_HANDLER_FAILED' })
   })
 
-  test('only the new owner continues sagas, delivers events, cancels them and answers operators', async () => {
+  test('only the new owner continues workflows, delivers events, cancels them and answers operators', async () => {
     await using rig = await Rig.create()
     const { call, host } = await rig.start()
     await call(carts.checkout, { customer: onA, note: 'order' })
@@ -122,33 +122,33 @@ describe('a sharded service', () => {
     const readOld = async (): Promise<unknown> =>
       (
         await source.query(
-          'select (select json_agg(s) from hf.saga s) as sagas, (select count(*) from hf.outbox where bucket = 0)',
+          'select (select json_agg(s) from hf.workflow s) as workflows, (select count(*) from hf.outbox where bucket = 0)',
         )
       ).rows
     await waitUntil(
-      'the saga waits',
-      async () => (await source.query('select from hf.saga where owner is null')).rowCount === 1,
+      'the workflow waits',
+      async () => (await source.query('select from hf.workflow where owner is null')).rowCount === 1,
     )
 
     await rig.move(0, 'a', 'b')
-    await source.query(`update hf.saga set wake_at = now(), is_ready = true`)
+    await source.query(`update hf.workflow set wake_at = now(), is_ready = true`)
     await source.query(`update hf.outbox set due_at = now()`)
     const old = await readOld()
     assert.equal(await call(carts.recall, { customer: onA, note: 'canceled' }), 1)
     await rig.database('b').query(`update hf.outbox set due_at = now()`)
-    // These make the relay and the saga worker of the old owner look at their tables.
+    // These make the relay and the workflow worker of the old owner look at their tables.
     await call(carts.checkout, { customer: customerIn(2), note: 'later' })
     await call(carts.announce, { customer: customerIn(2), note: 'later' })
     await call(carts.pay, { customer: onA, note: 'order' })
 
     await rig.waitForNotes('b', onA, ['due', 'reserved', 'shipped'])
     await rig.waitForNotes('a', customerIn(2), ['later', 'reserved'])
-    const listed = await runOnHost(host, 'sagas.list')
+    const listed = await runOnHost(host, 'workflows.list')
     assert.deepEqual(
       listed.map(({ id, status }) => `${id} ${status}`),
       ['later running', 'order completed'],
     )
-    await source.query(`delete from hf.saga where id = 'later'`)
+    await source.query(`delete from hf.workflow where id = 'later'`)
     assert.deepEqual(await readOld(), old)
   })
 
@@ -199,7 +199,7 @@ describe('a sharded service', () => {
     })
   })
 
-  test('an unsharded service keeps its idempotency keys, pending events and running sagas', async () => {
+  test('an unsharded service keeps its idempotency keys, pending events and running workflows', async () => {
     await using rig = await Rig.create()
     const { sharding: _sharding, ...db } = cartsService.db
     const unsharded = { ...cartsService, db }

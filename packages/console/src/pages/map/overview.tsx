@@ -51,9 +51,9 @@ export function Overview({ map }: { map: LiveMap }) {
 
 /** Returns what needs attention, apart from edges. */
 function useOtherProblems(nodes: LiveMap['nodes']) {
-  const { stuckSagas, lateQueues, firingAlerts } = useStatus().counts
+  const { stuckWorkflows, lateQueues, firingAlerts } = useStatus().counts
   // Other overrides are drawn on their edges.
-  const overrides = useOverrides('job', 'saga')
+  const overrides = useOverrides('job', 'workflow')
   return [
     ...nodes
       .filter(({ outage }) => outage !== null)
@@ -62,12 +62,12 @@ function useOtherProblems(nodes: LiveMap['nodes']) {
         url: pageUrl('logs', { service: name }),
         text: `${name}: ${outage}`,
       })),
-    ...(stuckSagas > 0
+    ...(stuckWorkflows > 0
       ? [
           {
             status: 'stuck',
-            url: pageUrl('sagas', { status: 'stuck' }),
-            text: countOf(stuckSagas, 'stuck saga'),
+            url: pageUrl('workflows', { status: 'stuck' }),
+            text: countOf(stuckWorkflows, 'stuck workflow'),
           },
         ]
       : []),

@@ -1,4 +1,4 @@
-import { edge, saga } from 'holdfast'
+import { edge, workflow } from 'holdfast'
 import { z } from 'zod'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
@@ -14,7 +14,7 @@ export const toPayments = edge(payments, {
 })
 
 /** Either completes every step or undoes those that ran, even across crashes and deploys. */
-export const checkout = saga(orders, database, {
+export const checkout = workflow(orders, database, {
   name: 'checkout',
   state: Order.extend({ totalCents: z.int().default(0) }),
   id: (order) => order.orderId,

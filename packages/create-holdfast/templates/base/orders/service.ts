@@ -5,14 +5,14 @@ import { database, findOrder, insertOrder } from './database.ts'
 
 export const ordersService = service(orders, database, {
   uses: [toInventory, toPayments],
-  sagas: [checkout],
+  workflows: [checkout],
   // These routes need no login. Add one before you deploy: see the README.
   authorize: { place: 'anyone', get: 'anyone' },
   handlers: {
-    // The order, the saga and the response commit together, or not at all.
-    place: async ({ tx, input, sagas }) => {
+    // The order, the workflow and the response commit together, or not at all.
+    place: async ({ tx, input, workflows }) => {
       await insertOrder(tx, input)
-      await sagas.start(checkout, input)
+      await workflows.start(checkout, input)
       return { status: 'pending' }
     },
     get: async ({ tx, input, refuse }) =>

@@ -96,8 +96,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `↩ ${event.operation.padEnd(30)} ${paint('yellow', 'nothing to undo')}  ${event.reason}`
     case 'breaker':
       return `! ${event.edge.padEnd(30)} ${paint(event.to === 'closed' ? 'green' : 'yellow', `circuit ${event.to}`)}`
-    case 'saga':
-      return describeSaga(event)
+    case 'workflow':
+      return describeWorkflow(event)
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
     case 'job':
@@ -120,14 +120,14 @@ function describeJob(event: Extract<TelemetryEvent, { readonly type: 'job' }>): 
   return `# ${job.padEnd(30)} ${paint(color, change)}${time} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
 }
 
-function describeSaga(
-  event: Extract<TelemetryEvent, { readonly type: 'saga' }>,
+function describeWorkflow(
+  event: Extract<TelemetryEvent, { readonly type: 'workflow' }>,
 ): string | undefined {
-  const { saga, id, change, step, detail } = event
+  const { workflow, id, change, step, detail } = event
   if (change === 'step-started' || change === 'compensation-started') return undefined
   const isGood = ['started', 'signaled', 'step-completed', 'repeated', 'completed'].includes(change)
   const color = change === 'stuck' ? 'red' : isGood ? 'green' : 'yellow'
-  const subject = step === undefined ? saga : `${saga}/${step}`
+  const subject = step === undefined ? workflow : `${workflow}/${step}`
   return `◆ ${subject.padEnd(30)} ${paint(color, change)} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
 }
 

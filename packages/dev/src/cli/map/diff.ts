@@ -7,8 +7,8 @@
  */
 import {
   diffMaps,
-  findSagaConflicts,
-  renderSagaConflicts,
+  findWorkflowConflicts,
+  renderWorkflowConflicts,
   renderDifferences,
   buildGraph,
   buildMap,
@@ -30,10 +30,10 @@ export async function printDifferences(
     return buildMap(oldSystem, restrictAssumptions(oldSystem, assumptions))
   })
   const after = buildMap(system, assumptions)
-  const [differences, sagaConflicts] = [diffMaps(before, after), findSagaConflicts(before, after)]
-  if (json) return printJson({ since: diff, differences, sagaConflicts })
+  const [differences, workflowConflicts] = [diffMaps(before, after), findWorkflowConflicts(before, after)]
+  if (json) return printJson({ since: diff, differences, workflowConflicts })
   print(renderDifferences(differences, diff))
-  if (sagaConflicts.length > 0) print(`\n${renderSagaConflicts(sagaConflicts)}`)
+  if (workflowConflicts.length > 0) print(`\n${renderWorkflowConflicts(workflowConflicts)}`)
 }
 
 /** Restricts the assumptions to the services and stores that exist in `system`. */

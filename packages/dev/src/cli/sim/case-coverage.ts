@@ -1,16 +1,16 @@
 /**
- * Formats coverage as one table per saga or job, with a row for each step or commit.
+ * Formats coverage as one table per workflow or job, with a row for each step or commit.
  */
 import {
   type CaseCoverage,
   COMMIT_ROWS_MAX,
   type JobCase,
   type JobCommitCoverage,
-  type SagaCase,
-  type SagaStepCoverage,
+  type WorkflowCase,
+  type WorkflowStepCoverage,
 } from '../../sim/index.ts'
 
-const HEADINGS: Readonly<Record<SagaCase | JobCase, readonly [string, string]>> = {
+const HEADINGS: Readonly<Record<WorkflowCase | JobCase, readonly [string, string]>> = {
   'business-error': ['business', 'error'],
   'lost-response': ['lost', 'response'],
   'crash-before': ['crash', 'before'],
@@ -26,13 +26,13 @@ const HEADINGS: Readonly<Record<SagaCase | JobCase, readonly [string, string]>> 
 
 interface Row {
   readonly step: string
-  readonly cases: readonly CaseCoverage<SagaCase | JobCase>[]
+  readonly cases: readonly CaseCoverage<WorkflowCase | JobCase>[]
 }
 
-/** Returns the lines of the sagas' tables. */
-export function formatSagaCoverage(rows: readonly SagaStepCoverage[]): readonly string[] {
-  return [...Map.groupBy(rows, ({ saga }) => saga)].flatMap(([saga, own]) =>
-    formatTable(`saga ${saga}`, own),
+/** Returns the lines of the workflows' tables. */
+export function formatWorkflowCoverage(rows: readonly WorkflowStepCoverage[]): readonly string[] {
+  return [...Map.groupBy(rows, ({ workflow }) => workflow)].flatMap(([workflow, own]) =>
+    formatTable(`workflow ${workflow}`, own),
   )
 }
 

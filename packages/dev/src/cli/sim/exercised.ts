@@ -13,7 +13,7 @@ export function formatExercised(
   result: SimulationResult,
   { coverage }: { readonly coverage: boolean },
 ): readonly string[] {
-  const { exercised = {}, outcomes, sagas, violations, writes } = result
+  const { exercised = {}, outcomes, workflows, violations, writes } = result
   const {
     operations = countSuccesses(outcomes),
     statements,
@@ -34,11 +34,11 @@ export function formatExercised(
   // A search that has stopped at a failure says little about what is reachable.
   if (!coverage && violations.some(({ kind }) => kind !== 'no-result')) return warnings
   const steps = Object.fromEntries(
-    sagas.map(({ saga, step, attempts }) => [`${saga}/${step}`, attempts]),
+    workflows.map(({ workflow, step, attempts }) => [`${workflow}/${step}`, attempts]),
   )
   const parts = [
     `${formatShare(operations)} operations succeeded`,
-    sagas.length > 0 && `${formatShare(steps)} saga steps reached`,
+    workflows.length > 0 && `${formatShare(steps)} workflow steps reached`,
     statements && `${Object.keys(statements).length} distinct statements`,
     `${writes} writes`,
     faults && `${formatShare(faults)} directed faults tried`,

@@ -11,7 +11,7 @@ import {
 import { unshrunkToken } from './confirm.ts'
 import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
 import { listSeeds, printEngineLimits } from './engine-limits.ts'
-import { formatJobCoverage, formatSagaCoverage } from './case-coverage.ts'
+import { formatJobCoverage, formatWorkflowCoverage } from './case-coverage.ts'
 import { formatExercised, printPassed } from './exercised.ts'
 
 /** The maximum number of targets listed as not covered. */
@@ -142,7 +142,7 @@ function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
   )
 }
 
-function printCoverage({ coverage, faultsFired, outcomes, sagas, jobs }: SimulationResult): void {
+function printCoverage({ coverage, faultsFired, outcomes, workflows, jobs }: SimulationResult): void {
   printOutcomes(outcomes)
   print(
     `${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`,
@@ -153,7 +153,7 @@ function printCoverage({ coverage, faultsFired, outcomes, sagas, jobs }: Simulat
   const omitted = uncovered.length - UNCOVERED_MAX
   if (omitted > 0)
     print(`${paint('dim', 'not covered')}  and ${omitted} more (use --json to list all)`)
-  for (const line of [...formatSagaCoverage(sagas), ...formatJobCoverage(jobs)]) print(line)
+  for (const line of [...formatWorkflowCoverage(workflows), ...formatJobCoverage(jobs)]) print(line)
 }
 
 function printUnreached({ unreached, unreachedReasons }: SimulationResult): void {

@@ -54,13 +54,13 @@ export function addEvent(storage: Storage, event: TimedEvent, instance: string):
     const message = `The lease of the leader ${service}.${name} was ${event.change} by ${instance}.`
     const severity = event.change === 'lost' ? 'warning' : 'info'
     addEntry(storage, { atMs, kind: 'leader', severity, service, message })
-  } else if (event.type === 'saga') {
-    const { saga, id, detail = 'no reason was given', traceId = null } = event
-    const message = `The saga ${saga} ${id} is stuck: ${detail}`
-    // An outage can affect thousands of sagas. One example per minute is enough.
-    const key = `stuck ${service} ${saga} ${floorTo(atMs, MINUTE_MS)}`
+  } else if (event.type === 'workflow') {
+    const { workflow, id, detail = 'no reason was given', traceId = null } = event
+    const message = `The workflow ${workflow} ${id} is stuck: ${detail}`
+    // An outage can affect thousands of workflows. One example per minute is enough.
+    const key = `stuck ${service} ${workflow} ${floorTo(atMs, MINUTE_MS)}`
     if (storage.number('select 1 from entry where key = ?', key) === undefined)
-      addEntry(storage, { atMs, kind: 'saga', severity: 'error', service, message, traceId }, key)
+      addEntry(storage, { atMs, kind: 'workflow', severity: 'error', service, message, traceId }, key)
   }
 }
 

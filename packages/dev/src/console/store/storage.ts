@@ -21,11 +21,11 @@ create table trace (
 create index trace_start on trace (start_at, trace_id);
 create table span (
   id integer primary key, trace_id text not null, service text not null, edge text,
-  start_at real not null, is_error int not null, saga text, search text not null,
+  start_at real not null, is_error int not null, workflow text, search text not null,
   attributes text not null, rest text not null);
 create index span_trace on span (trace_id);
 create index span_edge on span (edge, is_error, start_at, trace_id) where edge is not null;
-create index span_saga on span (saga) where saga is not null;
+create index span_workflow on span (workflow) where workflow is not null;
 create table link (trace_id text, linked_id text, primary key (trace_id, linked_id)) without rowid;
 create index link_target on link (linked_id);
 create table log (

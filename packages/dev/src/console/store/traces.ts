@@ -52,7 +52,7 @@ function addSpan(storage: Storage, span: FinishedSpan): void {
     edgeOf(span),
     startMs,
     isError,
-    sagaOf(span),
+    workflowOf(span),
     [name, ...attributes.map(([, value]) => value)].join('\n').toLowerCase(),
     JSON.stringify(Object.fromEntries(attributes)),
     JSON.stringify({ spanId, parentSpanId, name, kind, durationMs, links }),
@@ -74,8 +74,8 @@ function edgeOf({ kind, attributes }: FinishedSpan): string | null {
   return isPublic ? `public>${String(attributes['holdfast.operation'])}` : null
 }
 
-function sagaOf({ service, attributes }: FinishedSpan): string | null {
-  const { 'holdfast.saga.name': name, 'holdfast.saga.id': id } = attributes
+function workflowOf({ service, attributes }: FinishedSpan): string | null {
+  const { 'holdfast.workflow.name': name, 'holdfast.workflow.id': id } = attributes
   return name === undefined || id === undefined ? null : `${service} ${name} ${id}`
 }
 
@@ -197,9 +197,9 @@ export function findFailedTraceId(
   return row?.id ?? null
 }
 
-/** Returns up to 20 traces that contain steps of a saga, oldest first. */
-export function findSagaTraceIds(storage: Storage, ...saga: [string, string, string]): string[] {
+/** Returns up to 20 traces that contain steps of a workflow, oldest first. */
+export function findWorkflowTraceIds(storage: Storage, ...workflow: [string, string, string]): string[] {
   const sql =
-    'select trace_id as id from span where saga = ? group by 1 order by min(start_at) limit 20'
-  return storage.all<{ readonly id: string }>(sql, saga.join(' ')).map(({ id }) => id)
+    'select trace_id as id from span where workflow = ? group by 1 order by min(start_at) limit 20'
+  return storage.all<{ readonly id: string }>(sql, workflow.join(' ')).map(({ id }) => id)
 }

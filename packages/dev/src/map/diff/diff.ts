@@ -1,19 +1,19 @@
 /**
  * Compares two maps of the same system, and lists the services, databases, permissions, edges,
- * sagas, schedules, leaders, paths and findings that were added, removed or changed.
+ * workflows, schedules, leaders, paths and findings that were added, removed or changed.
  *
  * Two maps that print the same text have no differences. Assumptions and observations are not
  * compared.
  */
 import { describeCall, describeEntryPoint, describeEvent } from '../render/edge-label.ts'
-import { type LeaderNode, listSteps, type SagaNode, type StepNode } from '../background.ts'
+import { type LeaderNode, listSteps, type WorkflowNode, type StepNode } from '../background.ts'
 import {
   describeAction,
   describeCompensation,
   describeJob,
   describeLeader,
   describeLimits,
-  describeSaga,
+  describeWorkflow,
   describeSchedule,
   effectName,
   formatCron,
@@ -36,7 +36,7 @@ export interface Difference {
     | 'permission'
     | 'call'
     | 'event'
-    | 'saga'
+    | 'workflow'
     | 'step'
     | 'job'
     | 'schedule'
@@ -72,7 +72,7 @@ const KINDS: readonly Difference['kind'][] = [
   'permission',
   'call',
   'event',
-  'saga',
+  'workflow',
   'step',
   'job',
   'schedule',
@@ -125,7 +125,7 @@ function collectItems({ graph, calls, paths, findings, broker }: SystemMap): Map
     ...graph.events.map((each): MapItem => {
       return { kind: 'event', name: each.name, attributes: { '': describeEvent(each, broker) } }
     }),
-    ...graph.sagas.flatMap(toSagaItems),
+    ...graph.workflows.flatMap(toWorkflowItems),
     ...graph.jobs.map((each): MapItem => {
       const attributes = { '': describeJob(each).join('; '), 'input version': String(each.version) }
       return { kind: 'job', name: each.id, attributes }
@@ -185,17 +185,17 @@ function toCallItem(metrics: CallMetrics, callee: HandlerNode | undefined): MapI
   }
 }
 
-function toSagaItems(saga: SagaNode): readonly MapItem[] {
+function toWorkflowItems(workflow: WorkflowNode): readonly MapItem[] {
   const attributes = {
-    '': describeSaga(saga).join('; '),
-    'state version': String(saga.declared.version),
-    'steps:': formatOrder(saga.steps),
+    '': describeWorkflow(workflow).join('; '),
+    'state version': String(workflow.declared.version),
+    'steps:': formatOrder(workflow.steps),
   }
-  const steps = listSteps(saga.steps).map((step): MapItem => {
-    const [compensation, limits] = [describeCompensation(step), describeLimits(step, saga)]
+  const steps = listSteps(workflow.steps).map((step): MapItem => {
+    const [compensation, limits] = [describeCompensation(step), describeLimits(step, workflow)]
     return {
       kind: 'step',
-      name: `${saga.id}/${step.name}`,
+      name: `${workflow.id}/${step.name}`,
       attributes: {
         '': describeAction(step),
         'phase:': step.phase,
@@ -208,7 +208,7 @@ function toSagaItems(saga: SagaNode): readonly MapItem[] {
       },
     }
   })
-  return [{ kind: 'saga', name: saga.id, attributes }, ...steps]
+  return [{ kind: 'workflow', name: workflow.id, attributes }, ...steps]
 }
 
 /** Formats the order and nesting of steps: `reserve, checks(risk | limit), charge`. */

@@ -6,7 +6,7 @@
  */
 import type { BreakingChange } from './compatibility.ts'
 import type { Difference } from './diff.ts'
-import type { SagaConflict } from './saga-conflicts.ts'
+import type { WorkflowConflict } from './workflow-conflicts.ts'
 import { plural } from 'holdfast/internal'
 
 const SIGNS = { added: '+', removed: '−', changed: '~' } as const
@@ -57,15 +57,15 @@ export function renderBreakingChanges(all: readonly BreakingChange[], revision: 
   ].join('\n')
 }
 
-/** Renders the changes that running sagas cannot continue on as a table. */
-export function renderSagaConflicts(all: readonly SagaConflict[]): string {
-  const rows = all.map(({ saga, message, affected }) => [`\`${saga}\``, message, affected])
+/** Renders the changes that running workflows cannot continue on as a table. */
+export function renderWorkflowConflicts(all: readonly WorkflowConflict[]): string {
+  const rows = all.map(({ workflow, message, affected }) => [`\`${workflow}\``, message, affected])
   return [
-    '### Changes that running sagas cannot continue on',
+    '### Changes that running workflows cannot continue on',
     '',
-    ...table(['saga', 'change', 'affects'], rows),
+    ...table(['workflow', 'change', 'affects'], rows),
     '',
-    'While an affected saga exists, the new release fails to start with `HF_SAGA_RELEASE_REFUSED`.',
+    'While an affected workflow exists, the new release fails to start with `HF_WORKFLOW_RELEASE_REFUSED`.',
   ].join('\n')
 }
 

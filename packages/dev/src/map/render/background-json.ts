@@ -1,23 +1,23 @@
 /**
- * JSON renderer for sagas, schedules and leaders. J1 and J2 in `json.ts` apply.
+ * JSON renderer for workflows, schedules and leaders. J1 and J2 in `json.ts` apply.
  */
 import type { QueueLimit, RetryPolicy } from 'holdfast/internal'
-import type { BackgroundWork, JobNode, SagaNode, StepNode } from '../background.ts'
+import type { BackgroundWork, JobNode, WorkflowNode, StepNode } from '../background.ts'
 import { bounded, type Json } from './json-value.ts'
 
 type JsonFields = Readonly<Record<string, Json>>
 
-/** Returns the `sagas`, `schedules` and `leaders` fields of the map. */
+/** Returns the `workflows`, `schedules` and `leaders` fields of the map. */
 export function backgroundJson({
   jobs,
-  sagas,
+  workflows,
   schedules,
   leaders,
   projections,
   followers,
 }: BackgroundWork): JsonFields {
   return {
-    sagas: sagas.map(sagaJson),
+    workflows: workflows.map(workflowJson),
     schedules: schedules.map((each) => ({ ...each })),
     leaders: leaders.map((each) => ({ ...each })),
     ...(jobs.length === 0 ? {} : { jobs: jobs.map(jobJson) }),
@@ -26,8 +26,8 @@ export function backgroundJson({
   }
 }
 
-/** Converts a saga to a JSON value. */
-export function sagaJson({ id, service, name, steps, declared }: SagaNode): Json {
+/** Converts a workflow to a JSON value. */
+export function workflowJson({ id, service, name, steps, declared }: WorkflowNode): Json {
   const { version, timeoutMs, concurrency } = declared
   return {
     id,

@@ -1,5 +1,5 @@
 /**
- * Descriptions of sagas, schedules and leaders, shared by all renderers and by the diff.
+ * Descriptions of workflows, schedules and leaders, shared by all renderers and by the diff.
  */
 import { formatDuration, type LeaderEffect, plural, type RetryPolicy } from 'holdfast/internal'
 import type {
@@ -8,7 +8,7 @@ import type {
   JobNode,
   LeaderNode,
   ProjectionNode,
-  SagaNode,
+  WorkflowNode,
   ScheduleNode,
   StepCall,
   StepNode,
@@ -23,13 +23,13 @@ export function formatLongDuration(ms: number): string {
   return ms > 0 && ms % HOUR_MS === 0 ? `${ms / HOUR_MS} h` : formatDuration(ms)
 }
 
-/** Formats the background callers of an edge: `saga checkout, leader import`. */
+/** Formats the background callers of an edge: `workflow checkout, leader import`. */
 export function formatCallers(callers: readonly BackgroundCaller[]): string {
   return callers.map(({ kind, name }) => `${kind} ${name}`).join(', ')
 }
 
-/** Describes the limits of a saga. */
-export function describeSaga({ steps, declared }: SagaNode): readonly string[] {
+/** Describes the limits of a workflow. */
+export function describeWorkflow({ steps, declared }: WorkflowNode): readonly string[] {
   const { max, maxPerKey } = declared.concurrency
   const end = steps.some(({ phase }) => phase === 'pivot') ? 'reaches its pivot' : 'completes'
   return [
@@ -93,21 +93,21 @@ export function formatStepName({ name, phase, isConditional }: StepNode): string
 }
 
 /** Describes the timeout of a wait, or each layer that retries a step. */
-export function describeLimits(step: StepNode, saga: SagaNode): readonly string[] {
+export function describeLimits(step: StepNode, workflow: WorkflowNode): readonly string[] {
   if (step.kind === 'wait') {
     const then = step.handlesTimeout ? 'runs onTimeout' : 'compensates'
     return [`after ${formatLongDuration(step.timeoutMs)}, ${then}`]
   }
   if (!('retry' in step)) return []
-  const durable = describeDurableRetry(step.retry, saga, step.phase === 'before-pivot')
+  const durable = describeDurableRetry(step.retry, workflow, step.phase === 'before-pivot')
   if (step.kind === 'run') return [`timeout ${formatLongDuration(step.timeoutMs)}`, durable]
   return step.kind === 'call' ? [describeEdgeRetry(step.call), durable] : [durable]
 }
 
 /** Describes each layer that retries the compensation of a step. */
-export function describeCompensationLimits(step: StepNode, saga: SagaNode): readonly string[] {
+export function describeCompensationLimits(step: StepNode, workflow: WorkflowNode): readonly string[] {
   if (!('retry' in step)) return []
-  const durable = describeDurableRetry(step.retry, saga, false)
+  const durable = describeDurableRetry(step.retry, workflow, false)
   if (step.kind !== 'call') return step.isCompensated ? [durable] : []
   return step.compensation === undefined ? [] : [describeEdgeRetry(step.compensation), durable]
 }
@@ -116,17 +116,17 @@ function describeEdgeRetry({ policy: { attemptsMax, deadlineMs } }: StepCall): s
   return `edge: ${plural(attemptsMax, 'attempt')} in ${formatDuration(deadlineMs)}`
 }
 
-/** `maxAttempts` and the saga's timeout apply only while the saga can still be compensated. */
+/** `maxAttempts` and the workflow's timeout apply only while the workflow can still be compensated. */
 function describeDurableRetry(
   { maxAttempts, maxDurationMs }: RetryPolicy,
-  { declared }: SagaNode,
+  { declared }: WorkflowNode,
   canCompensate: boolean,
 ): string {
-  if (!canCompensate) return `saga: retries for ${formatLongDuration(maxDurationMs)}`
+  if (!canCompensate) return `workflow: retries for ${formatLongDuration(maxDurationMs)}`
   const duration = formatLongDuration(Math.min(maxDurationMs, declared.timeoutMs))
   return Number.isFinite(maxAttempts)
-    ? `saga: ${plural(maxAttempts, 'attempt')} in ${duration}`
-    : `saga: retries for ${duration}`
+    ? `workflow: ${plural(maxAttempts, 'attempt')} in ${duration}`
+    : `workflow: retries for ${duration}`
 }
 
 /** Formats when a schedule runs: `30 2 * * * Europe/Berlin`. */

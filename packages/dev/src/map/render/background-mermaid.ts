@@ -1,9 +1,9 @@
 /**
- * Mermaid renderer for sagas, schedules and leaders.
+ * Mermaid renderer for workflows, schedules and leaders.
  *
  * Node ids are generated, because these names can contain characters that an id cannot.
  */
-import type { BackgroundWork, SagaNode, StepNode } from '../background.ts'
+import type { BackgroundWork, WorkflowNode, StepNode } from '../background.ts'
 import {
   describeAction,
   describeCompensation,
@@ -20,16 +20,16 @@ import {
 /** Returns the lines that attach the background work to the services of a flowchart. */
 export function backgroundLines({
   jobs,
-  sagas,
+  workflows,
   schedules,
   leaders,
   projections,
   followers,
 }: BackgroundWork): readonly string[] {
   return [
-    ...sagas.flatMap((saga, index) => [
-      ...sagaLines(saga, `g_${index}`),
-      `s_${saga.service} --- g_${index}`,
+    ...workflows.flatMap((workflow, index) => [
+      ...workflowLines(workflow, `g_${index}`),
+      `s_${workflow.service} --- g_${index}`,
     ]),
     ...jobs.map((each, index) => {
       const text = label([`job ${each.name}`, ...describeJob(each)])
@@ -54,30 +54,30 @@ export function backgroundLines({
   ].map(indent)
 }
 
-/** Renders one saga as a Mermaid flowchart. */
-export function renderSagaMermaid(saga: SagaNode): string {
-  return ['flowchart TB', ...sagaLines(saga, 'g').map(indent), ''].join('\n')
+/** Renders one workflow as a Mermaid flowchart. */
+export function renderWorkflowMermaid(workflow: WorkflowNode): string {
+  return ['flowchart TB', ...workflowLines(workflow, 'g').map(indent), ''].join('\n')
 }
 
-function sagaLines(saga: SagaNode, id: string): readonly string[] {
-  const mark = saga.declared.repeatWhile === undefined ? '' : ' (repeats)'
-  return subgraph(id, `saga ${saga.name}${mark}`, sequenceLines(saga.steps, id, saga))
+function workflowLines(workflow: WorkflowNode, id: string): readonly string[] {
+  const mark = workflow.declared.repeatWhile === undefined ? '' : ' (repeats)'
+  return subgraph(id, `workflow ${workflow.name}${mark}`, sequenceLines(workflow.steps, id, workflow))
 }
 
-function sequenceLines(steps: readonly StepNode[], id: string, saga: SagaNode): readonly string[] {
+function sequenceLines(steps: readonly StepNode[], id: string, workflow: WorkflowNode): readonly string[] {
   const order = steps.map((_, index) => `${id}_${index}`).join(' --> ')
   return [
-    ...steps.flatMap((step, index) => stepLines(step, `${id}_${index}`, saga)),
+    ...steps.flatMap((step, index) => stepLines(step, `${id}_${index}`, workflow)),
     ...(steps.length > 1 ? [order] : []),
   ]
 }
 
-function stepLines(step: StepNode, id: string, saga: SagaNode): readonly string[] {
+function stepLines(step: StepNode, id: string, workflow: WorkflowNode): readonly string[] {
   if ('branches' in step) {
-    const body = step.branches.flatMap((each, index) => sequenceLines(each, `${id}_${index}`, saga))
+    const body = step.branches.flatMap((each, index) => sequenceLines(each, `${id}_${index}`, workflow))
     return subgraph(id, `${formatStepName(step)}: ${describeAction(step)}`, body)
   }
-  const text = label([formatStepName(step), describeAction(step), ...describeLimits(step, saga)])
+  const text = label([formatStepName(step), describeAction(step), ...describeLimits(step, workflow)])
   const isWaiting = step.kind === 'wait' || step.kind === 'sleep'
   const node = step.phase === 'pivot' ? `{{${text}}}` : isWaiting ? `([${text}])` : `[${text}]`
   const compensation = describeCompensation(step)

@@ -1,12 +1,12 @@
 /**
- * Text renderer for sagas, schedules and leaders.
+ * Text renderer for workflows, schedules and leaders.
  */
 import type {
   FollowerNode,
   JobNode,
   LeaderNode,
   ProjectionNode,
-  SagaNode,
+  WorkflowNode,
   ScheduleNode,
   StepNode,
 } from '../background.ts'
@@ -17,7 +17,7 @@ import {
   describeJob,
   describeLeader,
   describeLimits,
-  describeSaga,
+  describeWorkflow,
   describeSchedule,
   effectName,
   formatCron,
@@ -28,10 +28,10 @@ import {
 } from './background-label.ts'
 import { type Paint, plain, type Row, table } from './text-table.ts'
 
-/** Renders a saga as a heading and one line for each step and compensation. */
-export function renderSagaText(saga: SagaNode, paint: Paint = plain): readonly string[] {
-  const rows = stepRows(saga.steps, '', { saga, paint })
-  const heading = `${saga.id}  ${paint('faint', describeSaga(saga).join('; '))}`
+/** Renders a workflow as a heading and one line for each step and compensation. */
+export function renderWorkflowText(workflow: WorkflowNode, paint: Paint = plain): readonly string[] {
+  const rows = stepRows(workflow.steps, '', { workflow, paint })
+  const heading = `${workflow.id}  ${paint('faint', describeWorkflow(workflow).join('; '))}`
   return [heading, ...table(rows).map((line) => `  ${line}`)]
 }
 
@@ -75,7 +75,7 @@ export function renderLeader(leader: LeaderNode, paint: Paint): readonly string[
 }
 
 interface Context {
-  readonly saga: SagaNode
+  readonly workflow: WorkflowNode
   readonly paint: Paint
 }
 
@@ -92,16 +92,16 @@ function stepRows(steps: readonly StepNode[], prefix: string, context: Context):
   })
 }
 
-function ownRows(step: StepNode, number: string, { saga, paint }: Context): readonly Row[] {
+function ownRows(step: StepNode, number: string, { workflow, paint }: Context): readonly Row[] {
   const tone = step.kind === 'wait' ? 'event' : 'call'
   const row: Row = [
     { text: `${number} ${formatStepName(step)}` },
     { text: describeAction(step), paint: (text) => paint(tone, text) },
-    ...faintCell(describeLimits(step, saga), paint),
+    ...faintCell(describeLimits(step, workflow), paint),
   ]
   const compensation = describeCompensation(step)
   if (compensation === undefined) return [row]
-  const limits = faintCell(describeCompensationLimits(step, saga), paint)
+  const limits = faintCell(describeCompensationLimits(step, workflow), paint)
   return [row, [{ text: '' }, { text: `compensate: ${compensation}` }, ...limits]]
 }
 

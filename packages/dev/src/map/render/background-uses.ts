@@ -11,28 +11,28 @@ import {
   formatProtection,
 } from './background-label.ts'
 
-/** Returns one line for each saga step, schedule, leader and follower that uses an operation of an edge. */
+/** Returns one line for each workflow step, schedule, leader and follower that uses an operation of an edge. */
 export function describeBackgroundUses(
   service: Service,
   reference: EdgeOperation,
 ): readonly string[] {
-  const { sagas, leaders } = buildBackgroundWork([service])
+  const { workflows, leaders } = buildBackgroundWork([service])
   const callee = `${reference.target}.${reference.operation.name}`
-  const steps = sagas.flatMap((saga) => {
+  const steps = workflows.flatMap((workflow) => {
     // The declared steps identify the edge, which matters if two edges have the same target.
-    const declared = flattenSteps(saga.declared.steps)
-    return listSteps(saga.steps).flatMap((step, index) => {
+    const declared = flattenSteps(workflow.declared.steps)
+    return listSteps(workflow.steps).flatMap((step, index) => {
       const source = at(declared, index)
       if (source.kind !== 'call') return []
-      const name = `${saga.id}/${step.name}`
+      const name = `${workflow.id}/${step.name}`
       if (source.operation === reference)
-        return [`step ${name} (${describeLimits(step, saga).join('; ')})`]
+        return [`step ${name} (${describeLimits(step, workflow).join('; ')})`]
       if (source.compensation?.operation !== reference) return []
-      return [`compensation of ${name} (${describeCompensationLimits(step, saga).join('; ')})`]
+      return [`compensation of ${name} (${describeCompensationLimits(step, workflow).join('; ')})`]
     })
   })
   const others = findBackgroundCallers(service, reference).flatMap(({ kind, name }) => {
-    if (kind === 'saga') return []
+    if (kind === 'workflow') return []
     if (kind === 'schedule' || kind === 'job') return [`may be called by ${kind} ${name}`]
     if (kind === 'follower') return [`called by follower ${name}`]
     const effects = leaders.find((each) => each.name === name)?.effects ?? []

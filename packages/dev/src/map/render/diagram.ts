@@ -138,12 +138,12 @@ function buildServiceNode(
 
 /** Lists the background work of a service. */
 function backgroundLines(
-  { jobs, sagas, schedules, leaders, projections, followers }: Graph,
+  { jobs, workflows, schedules, leaders, projections, followers }: Graph,
   service: string,
 ): TextLine[] {
   const isOwn = (each: { readonly service: string }): boolean => each.service === service
   return [
-    ...sagas.filter(isOwn).map((each) => name(`saga ${each.name}`)),
+    ...workflows.filter(isOwn).map((each) => name(`workflow ${each.name}`)),
     ...jobs.filter(isOwn).map((each) => name(`job ${each.name}`)),
     ...schedules
       .filter(isOwn)
@@ -247,14 +247,14 @@ function buildEventEdges({ graph, observation, broker }: SystemMap): DiagramEdge
   )
 }
 
-/** Lists the events that sagas wait for last, followed by the names of those sagas. */
+/** Lists the events that workflows wait for last, followed by the names of those workflows. */
 function eventLines(all: readonly EventEdge[]): TextLine[] {
   const sorted = all.toSorted((a, b) => a.awaitedBy.length - b.awaitedBy.length)
   return groupWithFirst(sorted, ({ awaitedBy }) => awaitedBy.join()).flatMap(([first, group]) => [
     ...truncateLines(group, ({ event, awaitedBy }) =>
       name(awaitedBy.length > 0 ? `${event} (awaited)` : event),
     ),
-    ...first.awaitedBy.map((saga) => declaredLine(`by saga ${saga}`)),
+    ...first.awaitedBy.map((workflow) => declaredLine(`by workflow ${workflow}`)),
   ])
 }
 

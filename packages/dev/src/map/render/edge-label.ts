@@ -48,10 +48,10 @@ function describeBackgroundCallers({ edge, isBackgroundOnly }: CallMetrics): str
   const isAssumed = callers.some(({ kind }) => kind === 'job' || kind === 'schedule')
   const verb = isAssumed ? 'may be called by' : 'called by'
   const prefix = isBackgroundOnly ? verb : 'may also be called by'
-  const isDurable = callers.some(({ kind }) => kind === 'saga')
+  const isDurable = callers.some(({ kind }) => kind === 'workflow')
   return [
     `${prefix} ${formatCallers(callers)}`,
-    ...(isDurable ? ['the saga repeats a call that fails'] : []),
+    ...(isDurable ? ['the workflow repeats a call that fails'] : []),
   ]
 }
 
@@ -103,7 +103,7 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
     return `at least once, ${order}; published on the Kafka topic ${topic.name}`
   const brokerText = topic ? `from the Kafka topic ${topic.name}` : describeBroker(arrow, broker)
   const suffix = brokerText === undefined ? '' : `, ${brokerText}`
-  const awaited = arrow.awaitedBy.map((name) => `; awaited by saga ${name}`).join('')
+  const awaited = arrow.awaitedBy.map((name) => `; awaited by workflow ${name}`).join('')
   return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}${awaited}`
 }
 

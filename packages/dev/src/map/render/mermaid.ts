@@ -32,7 +32,7 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
       if (first === undefined) return []
       const names = group
         .map(({ event, awaitedBy }) =>
-          awaitedBy.length === 0 ? event : `${event} (awaited by saga ${awaitedBy.join(', ')})`,
+          awaitedBy.length === 0 ? event : `${event} (awaited by workflow ${awaitedBy.join(', ')})`,
         )
         .join('<br/>')
       return [`  s_${first.source} -. "${names}" .-> s_${first.target}`]

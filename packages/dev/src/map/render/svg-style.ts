@@ -103,7 +103,7 @@ function colorRules({
 .violated .small.observed, .violated .small.status, .undeclared .small.status { fill: ${error}; }
 .unknown .node { stroke: ${error}; }
 .team .node { stroke: ${faint}; }
-.saga .small.name, .service .small.name, .small.heading { fill: ${text}; }
+.workflow .small.name, .service .small.name, .small.heading { fill: ${text}; }
 .service .small.status { fill: ${error}; }
 .flow, .boundary { stroke: ${faint}; }
 .flow-head { fill: ${faint}; }

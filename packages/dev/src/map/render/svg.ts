@@ -12,9 +12,9 @@ import {
 } from 'holdfast/internal'
 import { groupByTeam, listTeams } from './group-by-team.ts'
 import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
-import type { SagaNode } from '../background.ts'
-import { renderSagaText } from './background-text.ts'
-import { drawSaga } from './saga-figure.ts'
+import type { WorkflowNode } from '../background.ts'
+import { renderWorkflowText } from './background-text.ts'
+import { drawWorkflow } from './workflow-figure.ts'
 import { renderSvgPage } from './svg-page.ts'
 import type { MapAssumptions, SystemMap } from '../system-map.ts'
 import { renderText } from './text.ts'
@@ -41,9 +41,9 @@ export interface SvgOptions {
 export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
   const diagram = selectDiagram(map, team)
   const drawn = new Set(diagram.nodes.map(({ name }) => name))
-  const sagas = map.graph.sagas.filter(({ service }) => drawn.has(service))
-  const omitted = sagas.length - SAGAS_MAX
-  const note = omitted > 0 ? [`${plural(omitted, 'more saga')}: see --saga`] : []
+  const workflows = map.graph.workflows.filter(({ service }) => drawn.has(service))
+  const omitted = workflows.length - WORKFLOWS_MAX
+  const note = omitted > 0 ? [`${plural(omitted, 'more workflow')}: see --workflow`] : []
   const caption = {
     title: `Service map of ${map.graph.system}`,
     name: team === undefined ? map.graph.system : `${map.graph.system}: team ${team}`,
@@ -51,25 +51,25 @@ export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
     footer: [...buildFooter(map), ...note],
     description: renderText(map),
   }
-  return renderSvgPage(diagram, caption, sagas.slice(0, SAGAS_MAX).map(drawSaga))
+  return renderSvgPage(diagram, caption, workflows.slice(0, WORKFLOWS_MAX).map(drawWorkflow))
 }
 
-/** The number of sagas that are drawn below the services. */
-const SAGAS_MAX = 6
+/** The number of workflows that are drawn below the services. */
+const WORKFLOWS_MAX = 6
 
-/** Renders one saga as an SVG document. */
-export function renderSagaSvg(saga: SagaNode): string {
+/** Renders one workflow as an SVG document. */
+export function renderWorkflowSvg(workflow: WorkflowNode): string {
   const caption = {
-    title: `Saga ${saga.id}`,
-    name: saga.name,
+    title: `Workflow ${workflow.id}`,
+    name: workflow.name,
     header: [
       'steps run from top to bottom',
       'after a failure, compensations run from bottom to top',
     ],
-    footer: ['edge: retries within one call', 'saga: durable retries of the whole step'],
-    description: renderSagaText(saga),
+    footer: ['edge: retries within one call', 'workflow: durable retries of the whole step'],
+    description: renderWorkflowText(workflow),
   }
-  return renderSvgPage({ nodes: [], edges: [] }, caption, [drawSaga(saga)])
+  return renderSvgPage({ nodes: [], edges: [] }, caption, [drawWorkflow(workflow)])
 }
 
 function selectDiagram(map: SystemMap, team: string | undefined): Diagram {

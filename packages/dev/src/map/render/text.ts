@@ -18,7 +18,7 @@ import {
   renderJobs,
   renderLeader,
   renderProjections,
-  renderSagaText,
+  renderWorkflowText,
   renderSchedules,
 } from './background-text.ts'
 import { stalenessRows } from './staleness-label.ts'
@@ -37,7 +37,7 @@ export type { Paint, Tone } from './text-table.ts'
 
 /** Renders the map as lines of text. */
 export function renderText(map: SystemMap, paint: Paint = plain): readonly string[] {
-  const { sagas, schedules, leaders } = map.graph
+  const { workflows, schedules, leaders } = map.graph
   return [
     headline(map, paint),
     ...section('entry points', table(entryPointRows(map, paint)), paint),
@@ -45,8 +45,8 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
     ...section('calls', table(callRows(map, paint)), paint),
     ...section('events', table(eventRows(map, paint)), paint),
     ...section(
-      'sagas',
-      sagas.flatMap((each) => renderSagaText(each, paint)),
+      'workflows',
+      workflows.flatMap((each) => renderWorkflowText(each, paint)),
       paint,
     ),
     ...section('jobs', renderJobs(map.graph.jobs, paint), paint),
@@ -80,7 +80,7 @@ function headline({ graph, paths }: SystemMap, paint: Paint): string {
     plural(graph.calls.length, 'call'),
     plural(graph.events.length, 'event'),
     plural(paths.filter((each) => !each.isEvent && !each.isBackground).length, 'entry point'),
-    ...(graph.sagas.length > 0 ? [plural(graph.sagas.length, 'saga')] : []),
+    ...(graph.workflows.length > 0 ? [plural(graph.workflows.length, 'workflow')] : []),
     ...(graph.jobs.length > 0 ? [plural(graph.jobs.length, 'job')] : []),
     ...(graph.schedules.length > 0 ? [plural(graph.schedules.length, 'schedule')] : []),
     ...(graph.leaders.length > 0 ? [plural(graph.leaders.length, 'leader')] : []),
@@ -282,7 +282,7 @@ function assumptionLines({ assumed, graph }: SystemMap): readonly string[] {
   const { availabilityDefault, availability, causes, workMs, instances, ratePerSecond } = assumed
   const overridden = Object.keys(causes)
   const declarers =
-    graph.followers.length > 0 ? 'a saga, a leader or a follower' : 'a saga or a leader'
+    graph.followers.length > 0 ? 'a workflow, a leader or a follower' : 'a workflow or a leader'
   return [
     `each service, database and external service has ${formatPercent(availabilityDefault)} availability and fails independently`,
     ...formatEntries(availability, formatPercent).map((each) => `except ${each}`),

@@ -18,7 +18,7 @@ import {
   withBasePath,
   matchExternalRoute,
 } from 'holdfast/internal'
-import { listSagaHandlers } from './saga-steps.ts'
+import { listWorkflowHandlers } from './workflow-steps.ts'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.
@@ -33,7 +33,7 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: operations, schedules, leaders, jobs and saga steps. */
+/** Lists everything that has a handler: operations, schedules, leaders, jobs and workflow steps. */
 export function listHandlers(system: System): readonly string[] {
   const led = system.services.flatMap(({ name, leaders }) =>
     leaders.map((each) => leaderOperation(name, each.name)),
@@ -46,7 +46,7 @@ export function listHandlers(system: System): readonly string[] {
     ...led,
     ...projected,
     ...system.services.flatMap(({ jobs }) => jobs.map(jobOperation)),
-    ...listSagaHandlers(system),
+    ...listWorkflowHandlers(system),
   ]
 }
 

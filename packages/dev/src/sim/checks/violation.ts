@@ -16,7 +16,7 @@
  *   per idempotency key.
  * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
  *   its transaction.
- * - `saga`: a saga is stuck, or broke a guarantee about its compensations.
+ * - `workflow`: a workflow is stuck, or broke a guarantee about its compensations.
  * - `comparison`: a check that needs no invariant found a race, a repeated or lost effect, an
  *   incomplete compensation, a projection that depends on order, or access to another user's data.
  * - `no-result`: across all seeds, an operation of the workload never returned a success or a
@@ -33,7 +33,7 @@ export type ViolationKind =
   | 'start'
   | 'builtin-invariant'
   | 'handler'
-  | 'saga'
+  | 'workflow'
   | 'comparison'
   | 'no-result'
 

@@ -192,7 +192,7 @@ const START_INTERVAL_MS = 20
 /** The attempt limit of `retryUntilResolved`. It is high enough to outlast the fault phase. */
 const ATTEMPTS_MAX = 500
 
-/** The pause between clients that run one after another, in which their events and sagas finish. */
+/** The pause between clients that run one after another, in which their events and workflows finish. */
 const SERIAL_PAUSE_MS = { each: 300, all: 20_000 }
 
 const DEADLINE_DEFAULT = '5s'

@@ -1,12 +1,12 @@
 /**
- * Rates the cases that the simulator forces on the steps of sagas and the commits of jobs.
+ * Rates the cases that the simulator forces on the steps of workflows and the commits of jobs.
  */
 
 /** How one case of one step or commit was tested. */
 export interface CaseCoverage<Case extends string> {
   readonly case: Case
   /**
-   * `not-reached` means that no saga or job got there. `not-covered` means that one did, but the
+   * `not-reached` means that no workflow or job got there. `not-covered` means that one did, but the
    * case never happened, usually because there were too few seeds.
    */
   readonly status: 'covered' | 'not-covered' | 'not-reached' | 'not-applicable'

@@ -1,5 +1,5 @@
 /**
- * The hooks through which a run drives the simulation of a feature: jobs, sagas, shards or replicas.
+ * The hooks through which a run drives the simulation of a feature: jobs, workflows, shards or replicas.
  *
  * Every run has every feature. In a system that does not use a feature, its hooks do nothing.
  */

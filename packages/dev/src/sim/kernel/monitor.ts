@@ -30,7 +30,7 @@ export interface ObservedMessage {
   readonly intended?: InstanceIdentity
   readonly request: Pick<
     OutgoingRequest,
-    'method' | 'path' | 'headers' | 'withheldHeaders' | 'sagaAttempt' | 'body'
+    'method' | 'path' | 'headers' | 'withheldHeaders' | 'workflowAttempt' | 'body'
   >
 }
 

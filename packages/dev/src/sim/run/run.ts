@@ -69,8 +69,8 @@ import { JobTester } from '../features/jobs/job-tester.ts'
 import { RunningJobs } from '../features/jobs/running-jobs.ts'
 import { retryParkedWork } from '../features/parked-work.ts'
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
-import type { SagaTests } from '../features/sagas/cases.ts'
-import { SagaTester } from '../features/sagas/saga-tester.ts'
+import type { WorkflowTests } from '../features/workflows/cases.ts'
+import { WorkflowTester } from '../features/workflows/workflow-tester.ts'
 import { Shards } from '../features/shards/shards.ts'
 import type { SimulatedFeature } from '../features/simulated-feature.ts'
 import { type TraceStep, Trace } from '../kernel/trace.ts'
@@ -120,7 +120,7 @@ export class Run {
   readonly #violations: Violation[] = []
   readonly #limiter: OperationLimiter
   readonly #failures: HandlerFailures
-  readonly #sagas: SagaTester
+  readonly #workflows: WorkflowTester
   readonly #jobs: JobTester
   readonly #runningJobs: RunningJobs
   readonly #recorder: WorkloadRecorder
@@ -145,7 +145,7 @@ export class Run {
     seed: number,
     system: System,
     prepared: readonly PreparedDatabase[],
-    options: RunOptions & { readonly sagaTests?: SagaTests },
+    options: RunOptions & { readonly workflowTests?: WorkflowTests },
   ) {
     this.#seed = seed
     this.#system = system
@@ -177,7 +177,7 @@ export class Run {
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
     this.#failures = this.#createHandlerFailures()
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
-    this.#sagas = this.#createSagaTester(options.sagaTests)
+    this.#workflows = this.#createWorkflowTester(options.workflowTests)
     this.#jobs = this.#createJobTester()
     this.#runningJobs = new RunningJobs(scheduler)
     this.#features = this.#createFeatures()
@@ -253,8 +253,8 @@ export class Run {
       faults,
       monitor: this.#monitors,
       intercept: (routed) => {
-        const ofSagas = this.#sagas.intercept(routed)
-        return this.#observer?.intercept(routed, ofSagas) ?? ofSagas
+        const ofWorkflows = this.#workflows.intercept(routed)
+        return this.#observer?.intercept(routed, ofWorkflows) ?? ofWorkflows
       },
     })
   }
@@ -269,7 +269,7 @@ export class Run {
       faults: this.#faults,
     }
     return [
-      this.#sagas,
+      this.#workflows,
       new Shards({
         ...run,
         allow,
@@ -307,8 +307,8 @@ export class Run {
     })
   }
 
-  #createSagaTester(tests: SagaTests = { steps: new Map(), cases: new Map() }): SagaTester {
-    return new SagaTester({
+  #createWorkflowTester(tests: WorkflowTests = { steps: new Map(), cases: new Map() }): WorkflowTester {
+    return new WorkflowTester({
       seed: this.#seed,
       system: this.#system,
       previousVersion: this.#options.previousVersion,
@@ -317,7 +317,7 @@ export class Run {
       faults: this.#faults,
       findDatabases: (service) => this.#findDatabases(service),
       violate: (check, detail) => {
-        if (this.#violations.length === 0) this.#reportViolation('saga', check, detail)
+        if (this.#violations.length === 0) this.#reportViolation('workflow', check, detail)
       },
     })
   }
@@ -391,7 +391,7 @@ export class Run {
       outcomes: this.#recorder.outcomes,
       writes: this.#writes - this.#writesAtStart,
       clients: this.#clients,
-      sagas: this.#sagas.coverage,
+      workflows: this.#workflows.coverage,
       jobs: this.#jobs.coverage,
     }
   }

@@ -26,7 +26,7 @@ import { resolveStubs } from '../cluster/external-stub.ts'
 import { stopwatchMs } from '../kernel/real-timers.ts'
 import { collectFrameworkStatements } from './warmup.ts'
 import { Run } from './run.ts'
-import { prepareSagaTests } from '../features/sagas/cases.ts'
+import { prepareWorkflowTests } from '../features/workflows/cases.ts'
 import { hasReachedViolationLimit, summarize } from './summary.ts'
 import { validateAllow } from '../checks/verdict/allow.ts'
 import { withResultCheck } from './result-check.ts'
@@ -153,8 +153,8 @@ async function runSeeds(
     if (seeds.length === 0) await reset()
     for (const seed of seeds) {
       const result = await runSeed(seed, async (own) => {
-        const sagaTests = await prepareSagaTests(system, own)
-        const run = new Run(seed, system, await reset(), { ...own, stubs, sagaTests })
+        const workflowTests = await prepareWorkflowTests(system, own)
+        const run = new Run(seed, system, await reset(), { ...own, stubs, workflowTests })
         return withWatchdog(`seed ${seed} to finish`, async () => run.finish())
       })
       results.push(result)

@@ -32,7 +32,7 @@ function createResult(seed: number): SeedResult {
     steps: undefined,
     injectionPoints: [],
     operations: 1,
-    sagas: [],
+    workflows: [],
     jobs: [],
     clients: 0,
   }

@@ -11,7 +11,7 @@ import type { SimulateOptions } from './options.ts'
 import type { SeedResult, SimulationResult } from './results.ts'
 import { allowedFaultKinds } from '../cluster/rolling-deploy.ts'
 import { sumJobCoverage } from '../features/jobs/coverage.ts'
-import { sumSagaCoverage } from '../features/sagas/coverage.ts'
+import { sumWorkflowCoverage } from '../features/workflows/coverage.ts'
 import { sumOutcomes } from '../checks/verdict/outcomes.ts'
 
 /** No further seeds run after this many violations. */
@@ -86,7 +86,7 @@ export function summarize(
       allowed: allowedFaultKinds(options),
     }),
     jobs: sumJobCoverage(results.flatMap((result) => result.jobs)),
-    sagas: sumSagaCoverage(results.flatMap((result) => result.sagas)),
+    workflows: sumWorkflowCoverage(results.flatMap((result) => result.workflows)),
     unreached,
     unreachedReasons: findLatestReasons(
       unreached,
@@ -118,7 +118,7 @@ export function mergeSummaries(
     ...sumExercised([first, second]),
     coverage: sumCoverage([...first.coverage, ...second.coverage]),
     jobs: sumJobCoverage([...first.jobs, ...second.jobs]),
-    sagas: sumSagaCoverage([...first.sagas, ...second.sagas]),
+    workflows: sumWorkflowCoverage([...first.workflows, ...second.workflows]),
     unreached,
     unreachedReasons: findLatestReasons(unreached, first.unreachedReasons, second.unreachedReasons),
   }

@@ -172,7 +172,7 @@ function assertNotRequestScoped(modules: ModuleRef, inject: readonly InjectionTo
   if (names.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `HoldfastModule injects ${names.join(', ')}, which is request-scoped or depends on a provider that is`,
-    fix: 'Inject only singletons, because events, sagas and retries run without a request. Pass the current user with the option `user`.',
+    fix: 'Inject only singletons, because events, workflows and retries run without a request. Pass the current user with the option `user`.',
   })
 }
 

@@ -222,7 +222,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 503,
     title: 'an override applies to this work',
-    fix: 'Retry later. Events, jobs and sagas do that by themselves. `holdfast overrides list` shows who set the override, and until when.',
+    fix: 'Retry later. Events, jobs and workflows do that by themselves. `holdfast overrides list` shows who set the override, and until when.',
   },
   HF_CALLER_THROTTLED: {
     effect: 'none',
@@ -555,11 +555,11 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'an attempt of a job has to stop',
     fix: 'Let this error end the function, and pass its `signal` to everything that takes long.',
   },
-  HF_SAGA_INVALID: {
+  HF_WORKFLOW_INVALID: {
     effect: 'none',
     status: 500,
-    title: 'a value is not valid for its saga',
-    fix: "Correct the value or the function that the message names. If the schema of the state changed, increase the saga's `version` and add an `upcast` function.",
+    title: 'a value is not valid for its workflow',
+    fix: "Correct the value or the function that the message names. If the schema of the state changed, increase the workflow's `version` and add an `upcast` function.",
   },
   HF_MOVE_REFUSED: {
     effect: 'none',
@@ -573,29 +573,29 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'there is no move with this ID',
     fix: 'Run `holdfast shards status` to list the moves.',
   },
-  HF_SAGA_CONFLICT: {
+  HF_WORKFLOW_CONFLICT: {
     effect: 'none',
     status: 409,
-    title: 'the saga was already started with another state or user',
-    fix: 'Use a new ID for each distinct saga, and start the same ID only with the same state.',
+    title: 'the workflow was already started with another state or user',
+    fix: 'Use a new ID for each distinct workflow, and start the same ID only with the same state.',
   },
-  HF_SAGA_SIGNALS_FULL: {
+  HF_WORKFLOW_EVENTS_FULL: {
     effect: 'none',
     status: 500,
-    title: 'the saga has too many unconsumed events',
-    fix: 'Make the events smaller, or start or unblock the saga so that it consumes them. The event is retried and then dead-lettered.',
+    title: 'the workflow has too many unconsumed events',
+    fix: 'Make the events smaller, or start or unblock the workflow so that it consumes them. The event is retried and then dead-lettered.',
   },
-  HF_SAGA_STEP_TIMEOUT: {
+  HF_WORKFLOW_STEP_TIMEOUT: {
     effect: 'none',
     status: 500,
-    title: 'a local saga step exceeded its time limit',
+    title: 'a local workflow step exceeded its time limit',
     fix: "Raise the step's `timeout`, which can be up to 60 seconds, or split its work into several steps.",
   },
-  HF_SAGA_RELEASE_REFUSED: {
+  HF_WORKFLOW_RELEASE_REFUSED: {
     effect: 'none',
     status: 500,
-    title: 'this release cannot continue sagas that are still running',
-    fix: 'Keep the step, saga or upcaster until those sagas have finished; `if: () => false` keeps new sagas out of a step. To deploy anyway, pause them with `holdfast sagas pause`.',
+    title: 'this release cannot continue workflows that are still running',
+    fix: 'Keep the step, workflow or upcaster until those workflows have finished; `if: () => false` keeps new workflows out of a step. To deploy anyway, pause them with `holdfast workflows pause`.',
   },
   HF_DECLARATION_INVALID: {
     effect: 'none',

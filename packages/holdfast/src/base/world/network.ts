@@ -34,8 +34,8 @@ export interface OutgoingRequest {
    * connection may take as long as the edge's deadline, which is `deadlineMs`.
    */
   readonly external?: { readonly deadlineMs: number } | undefined
-  /** The saga step that sends the request. It is not transmitted. The simulator reads it. */
-  readonly sagaAttempt?: SagaAttempt | undefined
+  /** The workflow step that sends the request. It is not transmitted. The simulator reads it. */
+  readonly workflowAttempt?: WorkflowAttempt | undefined
   readonly body: Uint8Array | undefined
   /** Aborts the request. The network then rejects immediately and releases the connection. */
   readonly signal: AbortSignal
@@ -148,9 +148,9 @@ export interface Listener {
   close(): Promise<void>
 }
 
-/** One attempt of a saga's step or of its compensation. */
-export interface SagaAttempt {
-  readonly saga: string
+/** One attempt of a workflow's step or of its compensation. */
+export interface WorkflowAttempt {
+  readonly workflow: string
   readonly id: string
   /** The step's name and loop indexes, such as `reserve[2]`. */
   readonly path: string

@@ -45,7 +45,7 @@ import {
   checkVersion,
 } from './server-checks.ts'
 import { checkReplicas } from './replicas.ts'
-import { checkSagas } from './sagas.ts'
+import { checkWorkflows } from './workflows.ts'
 import { checkStandbys } from './standbys.ts'
 import { checkTenancy } from './tenancy.ts'
 
@@ -165,7 +165,7 @@ async function checkServer(
     }),
     run('inbox', () => checkInbox(database, service)),
   ])
-  results.push(...(await checkSagas(database, service, features)))
+  results.push(...(await checkWorkflows(database, service, features)))
   const { tenancy } = service
   if (tenancy !== undefined)
     results.push(await run('tenancy', () => checkTenancy(database, tenancy.role)))

@@ -63,7 +63,7 @@ export async function runShow(
     enqueued: formatTimestamp(job.enqueuedAtMs),
     started: job.startedAtMs === null ? null : formatTimestamp(job.startedAtMs),
     key: job.key || null,
-    saga: job.parent && `${job.parent.name} ${job.parent.id}`,
+    workflow: job.parent && `${job.parent.name} ${job.parent.id}`,
     trace: job.traceId,
     ...job.payloads,
   }

@@ -122,8 +122,8 @@ function findSource(system: System, service: Service, event: string): Source {
       detail: `${event} cannot be replayed, because ${reason}`,
       fix: 'Repair the data with a backfill job. See "Replay" in docs/build/event-edge.md.',
     })
-  if (subscription.follower !== undefined || subscription.isAwaitedBySaga === true)
-    throw refuse('a follower or a saga receives it')
+  if (subscription.follower !== undefined || subscription.isAwaitedByWorkflow === true)
+    throw refuse('a follower or a workflow receives it')
   const { kafka } = readConfig(process.env, system)
   if (kafka === undefined)
     throw refuse('only Kafka keeps an event after its delivery, and HOLDFAST_KAFKA_URL is not set')

@@ -24,7 +24,7 @@ export function addOverrideCommands(parent: Command): void {
     .description('pause or limit a target on all instances')
     .option(
       '--for <duration>',
-      'the time until it expires, at most 24h; optional only to pause a job, a schedule or a saga',
+      'the time until it expires, at most 24h; optional only to pause a job, a schedule or a workflow',
     )
     .requiredOption(...REASON_OPTION)
     .option('--pause', 'start nothing; for calls, force the circuit breaker open')

@@ -33,7 +33,7 @@ export async function runList(folder: string, { json }: Options): Promise<void> 
   for (const note of notes) print(note)
 }
 
-/** Prints the overrides of jobs or sagas above a command's output, because they explain why work is waiting. */
+/** Prints the overrides of jobs or workflows above a command's output, because they explain why work is waiting. */
 export async function printOverridesOf(
   system: System,
   kind: OverrideTarget['kind'],

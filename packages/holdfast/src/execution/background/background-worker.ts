@@ -1,5 +1,5 @@
 /**
- * The lifecycle of work that a service does without a request, such as running sagas or schedules.
+ * The lifecycle of work that a service does without a request, such as running workflows or schedules.
  */
 import type { MigrateResult } from '../../db/index.ts'
 

@@ -57,7 +57,7 @@ const CHANGEABLE: Readonly<Record<JobAction, readonly JobFilter['status'][]>> = 
 const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const NOT_RETRIED =
-  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, and the failed jobs of sagas, which need `holdfast sagas retry`.'
+  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, and the failed jobs of workflows, which need `holdfast workflows retry`.'
 
 /** The operations by name. */
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {
@@ -108,8 +108,8 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
     return usage(`${subject}: its status or its shard was changing`, 'Try again.')
   if (action === 'retry' && status === 'failed' && parent !== null)
     return usage(
-      `${subject}: its saga '${parent.name}' with the ID '${parent.id}' may have been compensated`,
-      'Run `holdfast sagas retry` for that saga.',
+      `${subject}: its workflow '${parent.name}' with the ID '${parent.id}' may have been compensated`,
+      'Run `holdfast workflows retry` for that workflow.',
     )
   if (action === 'retry' && status === 'failed')
     return usage(

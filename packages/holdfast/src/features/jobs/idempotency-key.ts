@@ -1,5 +1,5 @@
 /**
- * The idempotency key of a job is its ID, unless a saga or a schedule has enqueued it. After a restore,
+ * The idempotency key of a job is its ID, unless a workflow or a schedule has enqueued it. After a restore,
  * those enqueue the same work again under a new ID, so they derive a key and store it in the job's context.
  */
 import { hash } from 'node:crypto'

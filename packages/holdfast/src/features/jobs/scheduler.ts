@@ -59,7 +59,7 @@ export class JobScheduler implements BackgroundWorker {
   constructor(context: ServiceContext, runtime: JobRuntime, jobs: readonly Job[]) {
     this.#context = context
     this.#runtime = runtime
-    this.#jobs = jobs.filter(({ saga }) => saga === undefined)
+    this.#jobs = jobs.filter(({ workflow }) => workflow === undefined)
     this.#beginning = this.#jobs.map(({ name }) => ({ name, ms: 0, tenant: '', id: '' }))
     this.#cursors = this.#beginning
     this.#loop = new BackgroundLoop(context, {

@@ -64,7 +64,7 @@ export const JOB_DUE_WORK: DueWork = {
       select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
         greatest(wake_at, rate_end, ${selectRoundedRetry(jobs)}) as due_at,
         status = 'blocked' as is_awaited, case when status = 'running' then id end as running_job,
-        'saga ' || (parent->>'name') || ' ' || (parent->>'id') as parent
+        'workflow ' || (parent->>'name') || ' ' || (parent->>'id') as parent
       from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
       where expires_at is null and ${isOwnedSql()} and not ${isLeftOut} and (status <> 'ready' or rate_end is not null
         or not exists (select from running where running.name = job.name or job.crashes > 1))

@@ -26,7 +26,7 @@ create index job_history on hf.job (unique_key, enqueued_at) where unique_key is
 comment on table  hf.job             is 'One row per job, until its retention ends';
 comment on column hf.job.unique_key  is 'Hash of the unique key and its scope';
 comment on column hf.job.context     is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
-comment on column hf.job.parent      is 'The step of a saga that waits for the job';
+comment on column hf.job.parent      is 'The step of a workflow that waits for the job';
 comment on column hf.job.final_error is 'Set while the job has failed for good, but its onFailed has not committed';
 comment on column hf.job.commits     is 'Counts transactions, so that an attempt notices if a failover has lost one';
 

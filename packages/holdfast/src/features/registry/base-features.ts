@@ -8,13 +8,13 @@ import { kafkaFeature } from '../kafka/index.ts'
 import { leadersFeature } from '../leaders/index.ts'
 import { reconciliationFeature } from '../reconciliation/index.ts'
 import { replicasFeature } from '../replicas/index.ts'
-import { sagasFeature } from '../sagas/index.ts'
+import { workflowsFeature } from '../workflows/index.ts'
 import { serverSentEventsFeature } from '../server-sent-events/index.ts'
 
 /** A feature follows those that it uses. */
 export const BASE_FEATURES: readonly Feature[] = [
   jobsFeature,
-  sagasFeature,
+  workflowsFeature,
   streamsFeature,
   projectionsFeature,
   leadersFeature,

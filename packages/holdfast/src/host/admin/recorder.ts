@@ -36,7 +36,7 @@ export interface Records {
   readonly logs: LogRecord
   /** Changes of breakers and leaders. */
   readonly changes: TimedEvent
-  /** Calls with an unknown outcome, and stuck sagas. */
+  /** Calls with an unknown outcome, and stuck workflows. */
   readonly failures: TimedEvent
   readonly counts: CountSlice
 }
@@ -131,6 +131,6 @@ function isChange(event: TelemetryEvent): boolean {
 }
 
 function isFailure(event: TelemetryEvent): boolean {
-  if (event.type === 'saga') return event.change === 'stuck'
+  if (event.type === 'workflow') return event.change === 'stuck'
   return event.type === 'call.completed' && event.outcome === 'unknown'
 }

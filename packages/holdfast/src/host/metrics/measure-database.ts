@@ -63,7 +63,7 @@ export async function measureDatabase(
       const objective = routes[index]?.objective?.name
       return objective === undefined ? row : Object.assign(row, { overdue: { objective, events } })
     }),
-    sagas: [],
+    workflows: [],
     leases: leases.rows,
   }
 }

@@ -61,8 +61,8 @@ function record(series: ServiceSeries, event: TelemetryEvent): void {
       return recordDelivery(series, event)
     case 'event.consumed':
       return recordConsumption(series, event)
-    case 'saga':
-      return series.sagas.get(event.saga)?.get(event.change)?.(1)
+    case 'workflow':
+      return series.workflows.get(event.workflow)?.get(event.change)?.(1)
     case 'lease':
       return series.leases.get(leaseLabel(event.name))?.get(event.change)?.(1)
     case 'query.routed':

@@ -34,7 +34,7 @@ export interface ServiceSeries {
   readonly deliveries: ReadonlyMap<string, { readonly outcomes: Family; readonly lag: Series }>
   readonly consumed: ReadonlyMap<string, { readonly outcomes: Family; readonly duration: Series }>
   readonly jobs: ReadonlyMap<string, JobSeries>
-  readonly sagas: ReadonlyMap<string, Family>
+  readonly workflows: ReadonlyMap<string, Family>
   readonly leases: ReadonlyMap<string, Family>
   readonly objectives: ReadonlyMap<string, Family>
   /** The inner keys are `replica`, and the reasons for which the primary served a query. */
@@ -79,7 +79,7 @@ const JOB_CHANGES = [
   'canceled',
 ]
 
-const SAGA_CHANGES = ['started', 'step-failed', 'compensating', 'stuck', 'completed', 'compensated']
+const WORKFLOW_CHANGES = ['started', 'step-failed', 'compensating', 'stuck', 'completed', 'compensated']
 
 /** Identifies one event on one edge. */
 export function routeKey(edge: string, event: string): string {
@@ -102,7 +102,7 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
   const factory = new SeriesFactory(sink, { system: system.name, service: service.name })
   const families = (
     metric: CounterKey,
-    [label, declared]: readonly ['saga' | 'lease' | 'objective', readonly string[]],
+    [label, declared]: readonly ['workflow' | 'lease' | 'objective', readonly string[]],
     [inner, values]: readonly ['change' | 'outcome', readonly string[]],
   ): ReadonlyMap<string, Family> =>
     new Map(
@@ -116,7 +116,7 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     calls: createCallSeries(service, factory),
     ...createEventSeries(system, service, factory),
     jobs: new Map(service.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
-    sagas: families('sagaChanges', ['saga', namesOf(service.sagas)], ['change', SAGA_CHANGES]),
+    workflows: families('workflowChanges', ['workflow', namesOf(service.workflows)], ['change', WORKFLOW_CHANGES]),
     leases: families(
       'leaseChanges',
       ['lease', leases],

@@ -75,8 +75,8 @@ export interface DatabaseSnapshot {
    * describes the events that a broker delivered and the service has stored for a retry.
    */
   readonly outbox: readonly OutboxSnapshot[]
-  /** One entry for each declared saga. */
-  readonly sagas: readonly SagaCounts[]
+  /** One entry for each declared workflow. */
+  readonly workflows: readonly WorkflowCounts[]
   /** One entry for each declared or stored name. Unset if there is none. */
   readonly jobs?: readonly (QueueCounts & { readonly job: string })[]
   /** The unexpired leases of all instances, at most 1,000. */
@@ -143,12 +143,12 @@ export interface OutboxSnapshot {
   readonly overdue?: { readonly objective: string; readonly events: number }
 }
 
-/** The unfinished sagas with one name. If a service has 10,000 or more, these are lower bounds. */
-export interface SagaCounts {
-  readonly saga: string
+/** The unfinished workflows with one name. If a service has 10,000 or more, these are lower bounds. */
+export interface WorkflowCounts {
+  readonly workflow: string
   readonly running: number
   readonly compensating: number
-  /** The sagas that keep failing or need an operator. They are not in the other two counts. */
+  /** The workflows that keep failing or need an operator. They are not in the other two counts. */
   readonly stuck: number
 }
 

@@ -84,10 +84,10 @@ async function set(call: OperationCall, features: readonly Feature[]): Promise<O
   const limits = readLimits(parameters, target)
   const forMs = readDuration(parameters, 'for') ?? Infinity
   // Any other target can hold back events, which cannot wait forever.
-  const mayLast = limits.pause === true && (target.kind === 'job' || target.kind === 'saga')
+  const mayLast = limits.pause === true && (target.kind === 'job' || target.kind === 'workflow')
   if (forMs === Infinity ? !mayLast : forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
     throw usage(
-      "an override must expire: 'for' must be from 1s to 24h. Only a pause of a job, a schedule or a saga can leave it out",
+      "an override must expire: 'for' must be from 1s to 24h. Only a pause of a job, a schedule or a workflow can leave it out",
     )
   if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
     throw usage('an override needs a reason and an author')
@@ -261,7 +261,7 @@ function findTarget(
   for (const filter of ['tenant', 'caller'] as const)
     if (selector[filter] !== '' && !target.filters.includes(filter))
       throw usage(
-        `${target.name} cannot be overridden for one ${filter}${target.kind === 'saga' ? '. Override its calls instead' : ''}`,
+        `${target.name} cannot be overridden for one ${filter}${target.kind === 'workflow' ? '. Override its calls instead' : ''}`,
       )
   const caller = parameters.optionalText('caller') ?? 'public'
   const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]

@@ -77,7 +77,7 @@ function requestTargets(
     declared: UNLIMITED,
     filters: [...filters, 'caller'],
     effect:
-      "Requests over the limit are rejected and have no effect. The service's events, jobs and sagas continue.",
+      "Requests over the limit are rejected and have no effect. The service's events, jobs and workflows continue.",
   }))
 }
 
@@ -104,7 +104,7 @@ function describeCallEffect(calls: readonly EdgeOperation[]): string {
   const required = namesOf(calls.filter(({ policy }) => policy.fallback === undefined))
   return required === ''
     ? 'Calls over the limit use their fallback.'
-    : `There is no fallback for ${required}, so a request whose call is rejected fails. Events, jobs and sagas retry later, but a saga's timeout keeps running.`
+    : `There is no fallback for ${required}, so a request whose call is rejected fails. Events, jobs and workflows retry later, but a workflow's timeout keeps running.`
 }
 
 function namesOf(calls: readonly EdgeOperation[]): string {

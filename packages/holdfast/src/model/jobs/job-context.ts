@@ -18,7 +18,7 @@ export interface JobTransactionOptions {
   readonly timeout?: Duration
 }
 
-/** What a job and a saga's `run` step both receive. `Extra` is added to the context of a transaction. */
+/** What a job and a workflow's `run` step both receive. `Extra` is added to the context of a transaction. */
 export interface AttemptScope<C extends Contract, Tx, Result, Extra = unknown>
   extends BasePrepareContext<Tx>, PrincipalContext<C> {
   /** Starts at 1, and increases after each failure. A crash, a shutdown or `retryAfter` is not one. */

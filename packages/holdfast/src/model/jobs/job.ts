@@ -103,8 +103,8 @@ export interface Job<Input = never, Result = unknown>
   readonly version: number
   readonly upcast: Upcasters
   readonly shardBy?: ShardKeyFunction | undefined
-  /** Set if it runs a step of this saga. Its name is then `SAGA/STEP` or `SAGA/STEP/compensate`. */
-  readonly saga?: string
+  /** Set if it runs a step of this workflow. Its name is then `WORKFLOW/STEP` or `WORKFLOW/STEP/compensate`. */
+  readonly workflow?: string
   /** Set if it runs the slots of this schedule. Its name is then `@SCHEDULE`. */
   readonly schedule?: Schedule
   /** The file and line of the declaration, if the stack trace provides them. */
@@ -193,10 +193,10 @@ export function job<
   return deepFreeze(declared)
 }
 
-/** Returns the name of a job in telemetry, such as `reports#export`, or that of its saga's step or its schedule. */
-export function jobOperation({ service, name, saga, schedule }: Job): string {
+/** Returns the name of a job in telemetry, such as `reports#export`, or that of its workflow's step or its schedule. */
+export function jobOperation({ service, name, workflow, schedule }: Job): string {
   if (schedule !== undefined) return scheduleOperation(service, schedule.name)
-  return `${service}${saga === undefined ? '#' : ':'}${name}`
+  return `${service}${workflow === undefined ? '#' : ':'}${name}`
 }
 
 /** Checks a service's `jobs`. @throws HF_DECLARATION_INVALID */

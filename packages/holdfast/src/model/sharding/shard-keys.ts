@@ -7,7 +7,7 @@ import type { Job } from '../jobs/job.ts'
 import { invalidDeclaration } from '../options.ts'
 import { declaresRecords } from '../reconciliation/record-queries.ts'
 import { isScatterGather } from './scatter-gather.ts'
-import { type Saga, sagaSignals } from '../sagas/saga.ts'
+import { type Workflow, workflowSignals } from '../workflows/workflow.ts'
 import type { ShardKeyFunction } from './sharding-options.ts'
 import type { Subscription } from '../subscription.ts'
 
@@ -19,7 +19,7 @@ interface EntryPoints {
   readonly db: { readonly sharding?: object }
   readonly handlers: Readonly<Record<string, object>>
   readonly subscriptions: readonly Subscription[]
-  readonly sagas: readonly Saga[]
+  readonly workflows: readonly Workflow[]
   readonly jobs: readonly Job[]
   readonly shardBy?: ShardKeyTable
 }
@@ -33,19 +33,19 @@ export function assertShardKeys(where: string, service: EntryPoints): void {
 function findUnused({
   shardBy,
   subscriptions,
-  sagas,
+  workflows,
   jobs,
   handlers,
 }: EntryPoints): readonly string[] {
   const isUsed =
     shardBy !== undefined ||
-    [...subscriptions, ...sagas, ...jobs].some((each) => each.shardBy !== undefined) ||
+    [...subscriptions, ...workflows, ...jobs].some((each) => each.shardBy !== undefined) ||
     Object.values(handlers).some(isScatterGather)
   return isUsed ? ['shardBy and scatterGather need a database that is declared with sharded()'] : []
 }
 
 function findMissing(service: EntryPoints): readonly string[] {
-  const { contract, subscriptions, sagas, shardBy = {} } = service
+  const { contract, subscriptions, workflows, shardBy = {} } = service
   const { operations } = contract['~contract']
   return [
     ...Object.keys(operations).flatMap((name) => findOperationProblem(service, name) ?? []),
@@ -57,14 +57,14 @@ function findMissing(service: EntryPoints): readonly string[] {
       .map(({ event }) => `the subscription to '${event.contract}.${event.name}' needs shardBy`),
     ...service.jobs
       .filter(
-        (each) => (each.saga ?? each.schedule) === undefined && typeof each.shardBy !== 'function',
+        (each) => (each.workflow ?? each.schedule) === undefined && typeof each.shardBy !== 'function',
       )
       .map(({ name }) => `job '${name}' needs shardBy`),
-    ...sagas
+    ...workflows
       .filter((each) => typeof each.shardBy !== 'function')
-      .map(({ name }) => `saga '${name}' needs shardBy`),
-    ...sagas
-      .flatMap(sagaSignals)
+      .map(({ name }) => `workflow '${name}' needs shardBy`),
+    ...workflows
+      .flatMap(workflowSignals)
       .filter((each) => each.shardBy === undefined)
       .map(
         ({ event }) => `the step that waits for '${event.contract}.${event.name}' needs shardBy`,

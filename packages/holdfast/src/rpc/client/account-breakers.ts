@@ -1,7 +1,7 @@
 /**
  * Circuit breakers for the accounts whose calls fail. An account is a tenant, or a user without one.
  *
- * One tenant can make its own calls fail or time out, and a backlog of its sagas can make them most
+ * One tenant can make its own calls fail or time out, and a backlog of its workflows can make them most
  * of an operation's calls. It must not open the circuit that all tenants share. A breaker for each
  * account would not be enough, because few accounts make enough calls to open one during an outage.
  *

@@ -102,7 +102,7 @@ function circuitOpenFailure(
 }
 
 /**
- * Holds one of the edge's bulkhead slots for as long as the attempt is in flight. An attempt of a saga
+ * Holds one of the edge's bulkhead slots for as long as the attempt is in flight. An attempt of a workflow
  * first takes one of its account's slots, so that a backlog leaves slots for others.
  */
 export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
@@ -111,20 +111,20 @@ export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
   const { clock } = runtime.caller.world
   const enter = (call: CallContext): Promise<CallResult | undefined> | undefined =>
     slots.tryEnter() ? undefined : enqueueOrReject(runtime, slots, call)
-  const enterAsSaga = async (call: CallContext): Promise<CallResult | undefined> => {
-    const own = upstream.sagaSlotsOf(call.account)
+  const enterAsWorkflow = async (call: CallContext): Promise<CallResult | undefined> => {
+    const own = upstream.workflowSlotsOf(call.account)
     const ownRejection = own.tryEnter() ? undefined : await enqueueOrReject(runtime, own, call)
     if (ownRejection !== undefined) return ownRejection
     const rejection = await enter(call)
-    if (rejection !== undefined) upstream.leaveSagaSlot(call.account)
+    if (rejection !== undefined) upstream.leaveWorkflowSlot(call.account)
     return rejection
   }
   return {
-    onRequest: (call) => (call.sagaAttempt === undefined ? enter(call) : enterAsSaga(call)),
-    onResponse: ({ running, sagaAttempt, account }, _result, nowMs) => {
+    onRequest: (call) => (call.workflowAttempt === undefined ? enter(call) : enterAsWorkflow(call)),
+    onResponse: ({ running, workflowAttempt, account }, _result, nowMs) => {
       if (running === undefined) slots.leave(nowMs)?.wake()
       else void running.then(() => slots.leave(clock.monotonicMs())?.wake())
-      if (sagaAttempt !== undefined) upstream.leaveSagaSlot(account)
+      if (workflowAttempt !== undefined) upstream.leaveWorkflowSlot(account)
       return undefined
     },
   }
@@ -138,7 +138,7 @@ async function enqueueOrReject(
   if (await waitForSlot(runtime, slots, call)) return undefined
   const { queueMax } = runtime.reference.policy.edge.bulkhead
   const limit = `the limit of ${slots.inFlightMax} calls in flight and ${queueMax} queued`
-  const owner = slots === runtime.upstream.bulkhead ? '' : ' for the sagas of one tenant or user'
+  const owner = slots === runtime.upstream.bulkhead ? '' : ' for the workflows of one tenant or user'
   const detail = `${limit}${owner} was reached`
   return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
 }

@@ -96,7 +96,7 @@ export function startCall(
     principal: passesPrincipal ? (options.principal ?? inherited) : undefined,
     account,
     overrides,
-    sagaAttempt: parent?.sagaAttempt,
+    workflowAttempt: parent?.workflowAttempt,
     positions:
       session === undefined || caller.isExternal(reference.target)
         ? undefined

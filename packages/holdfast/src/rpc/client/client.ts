@@ -242,7 +242,7 @@ interface CallScope {
   readonly held: HeldCalls | undefined
 }
 
-/** Background work starts anew for each call, because a saga can learn of changes between its steps. */
+/** Background work starts anew for each call, because a workflow can learn of changes between its steps. */
 function chooseSession({ initialToken }: Caller, listener?: CallListener): () => PositionSession {
   const session = listener?.positions ?? new PositionSession()
   if (listener?.positions === undefined && initialToken !== undefined)

@@ -16,7 +16,7 @@ export interface CallPositions {
 }
 
 /**
- * Returns the token with which event handlers, saga steps, schedules and leaders begin. It requires
+ * Returns the token with which event handlers, workflow steps, schedules and leaders begin. It requires
  * the `latest` position of every service, which includes whatever caused the work. A token stored with
  * the work could be forged or lost, and would then fail every retry.
  */

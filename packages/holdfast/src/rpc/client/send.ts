@@ -167,7 +167,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly headers: Readonly<Record<string, string>>
   readonly withheldHeaders: OutgoingRequest['withheldHeaders']
   readonly external: OutgoingRequest['external']
-  readonly sagaAttempt: OutgoingRequest['sagaAttempt']
+  readonly workflowAttempt: OutgoingRequest['workflowAttempt']
   readonly body: Uint8Array | undefined
   readonly responseBytesMax: number = RESPONSE_BYTES_MAX
   readonly callee: string | undefined
@@ -183,7 +183,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
     this.headers = init.headers
     this.withheldHeaders = init.withheldHeaders
     this.external = init.external
-    this.sagaAttempt = call.sagaAttempt
+    this.workflowAttempt = call.workflowAttempt
     this.body = init.body
     this.callee = init.callee
     this.#call = call

@@ -20,7 +20,7 @@ import {
 import type {
   Abort,
   OutgoingRequest,
-  SagaAttempt,
+  WorkflowAttempt,
   TimedSignal,
   WireResponse,
   World,
@@ -129,7 +129,7 @@ export interface CallInit {
   readonly principal?: Principal | undefined
   /** The tenant or user that the call is made for, even if the callee does not learn it. */
   readonly account?: string | undefined
-  readonly sagaAttempt?: SagaAttempt | undefined
+  readonly workflowAttempt?: WorkflowAttempt | undefined
   /** Unset if the callee is not a Holdfast service. */
   readonly positions?: CallPositions | undefined
   /** Those that were in force when the call started. */
@@ -177,7 +177,7 @@ export class CallContext implements CallInit {
   readonly client: PublicClient | undefined
   readonly principal: Principal | undefined
   readonly account: string | undefined
-  readonly sagaAttempt: SagaAttempt | undefined
+  readonly workflowAttempt: WorkflowAttempt | undefined
   readonly positions: CallPositions | undefined
   readonly overrides: readonly ActiveOverride[]
   /**
@@ -237,7 +237,7 @@ export class CallContext implements CallInit {
     this.client = init.client
     this.principal = init.principal
     this.account = init.account
-    this.sagaAttempt = init.sagaAttempt
+    this.workflowAttempt = init.workflowAttempt
     this.positions = init.positions
     this.overrides = init.overrides ?? NO_OVERRIDES
     this.nowMs = init.beganMs
@@ -257,14 +257,14 @@ export class CallContext implements CallInit {
   #toInit(): CallInit {
     const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
       this
-    const { principal, account, sagaAttempt, span, positions, overrides } = this
+    const { principal, account, workflowAttempt, span, positions, overrides } = this
     const inherited = {
       criticality,
       userPriority,
       client,
       principal,
       account,
-      sagaAttempt,
+      workflowAttempt,
       positions,
       overrides,
     }

@@ -29,8 +29,8 @@ export interface Waiter {
   wake(): void
 }
 
-/** The part of an edge's slots that the sagas of one account can hold. */
-const SAGA_SLOTS_RATIO = 0.8
+/** The part of an edge's slots that the workflows of one account can hold. */
+const WORKFLOW_SLOTS_RATIO = 0.8
 
 /** The callee of an edge, as seen by this process. */
 export class Upstream {
@@ -42,8 +42,8 @@ export class Upstream {
   readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
   readonly retryAfterHold: RetryAfterHold
-  /** Has an entry for each account whose sagas have a call in flight. */
-  readonly #sagaSlots = new Map<string | undefined, Bulkhead<Waiter>>()
+  /** Has an entry for each account whose workflows have a call in flight. */
+  readonly #workflowSlots = new Map<string | undefined, Bulkhead<Waiter>>()
   readonly #bulkheadPolicy: EdgePolicy['bulkhead']
   readonly #balancer: LoadBalancer
   readonly #outlierDetector: OutlierDetector
@@ -74,20 +74,20 @@ export class Upstream {
     })
   }
 
-  /** Returns the slots of an account's sagas. The caller must take one or queue for one at once. */
-  sagaSlotsOf(account: string | undefined): Bulkhead<Waiter> {
-    const inFlightMax = Math.ceil(SAGA_SLOTS_RATIO * this.bulkhead.inFlightMax)
+  /** Returns the slots of an account's workflows. The caller must take one or queue for one at once. */
+  workflowSlotsOf(account: string | undefined): Bulkhead<Waiter> {
+    const inFlightMax = Math.ceil(WORKFLOW_SLOTS_RATIO * this.bulkhead.inFlightMax)
     const slots =
-      this.#sagaSlots.get(account) ?? new Bulkhead({ ...this.#bulkheadPolicy, inFlightMax })
-    this.#sagaSlots.set(account, slots)
+      this.#workflowSlots.get(account) ?? new Bulkhead({ ...this.#bulkheadPolicy, inFlightMax })
+    this.#workflowSlots.set(account, slots)
     return slots
   }
 
-  /** Releases a slot from `sagaSlotsOf`. */
-  leaveSagaSlot(account: string | undefined): void {
-    const slots = this.sagaSlotsOf(account)
+  /** Releases a slot from `workflowSlotsOf`. */
+  leaveWorkflowSlot(account: string | undefined): void {
+    const slots = this.workflowSlotsOf(account)
     slots.leave(this.#clock.monotonicMs())?.wake()
-    if (slots.inFlight() === 0) this.#sagaSlots.delete(account)
+    if (slots.inFlight() === 0) this.#workflowSlots.delete(account)
   }
 
   /** True if there is more than one endpoint. */

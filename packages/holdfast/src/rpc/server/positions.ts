@@ -87,7 +87,7 @@ export function trackWrite(
   return work().finally(() => positions.setLatest([service.name]))
 }
 
-/** Records that a request has learned of work, such as a saga, that may have written to any service. */
+/** Records that a request has learned of work, such as a workflow, that may have written to any service. */
 export function trackIndirectRead(
   serviceContext: ServiceContext,
   { positions }: RequestContext,

@@ -34,7 +34,7 @@ export function createPrepareContext<Subject extends object>(
   { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const context: Omit<BasePrepareContext, 'sagas' | 'jobs'> = {
+  const context: Omit<BasePrepareContext, 'workflows' | 'jobs'> = {
     ...subject,
     principal: currentPrincipal(),
     call: bindCall(bind, refuseInsideRead(call)),

@@ -10,7 +10,7 @@ import {
   edge,
   event as declareEvent,
   query,
-  saga,
+  workflow,
   scatterGather,
   service,
   sharded,
@@ -72,7 +72,7 @@ async function readNotes(tx: SqlExecutor, customer: string): Promise<string[]> {
   return (await tx.query<{ note: string }>(text, [customer])).rows.map(({ note }) => note)
 }
 
-export const checkout = saga(carts, database, {
+export const checkout = workflow(carts, database, {
   name: 'checkout',
   state: Note,
   id: ({ note }) => note,
@@ -104,7 +104,7 @@ export const cartsService = service(carts, database, {
     all: 'all-shards',
     announced: ({ event }) => event.customer,
   },
-  sagas: [checkout],
+  workflows: [checkout],
   handlers: {
     add: ({ tx, input }) => record(tx, input.customer, input.note),
     remove: ({ tx, input }) => record(tx, input.customer, `removed ${input.note}`),
@@ -117,8 +117,8 @@ export const cartsService = service(carts, database, {
     broadcast: ({ emit, input }) => {
       for (const customer of input.to) emit.greeted({ customer })
     },
-    checkout: async ({ sagas, input }) => {
-      await sagas.start(checkout, { customer: input.owner ?? input.customer, note: input.note })
+    checkout: async ({ workflows, input }) => {
+      await workflows.start(checkout, { customer: input.owner ?? input.customer, note: input.note })
     },
     pay: ({ emit, input }) => emit.paid(input),
     notes: ({ tx, input }) => readNotes(tx, input.customer),

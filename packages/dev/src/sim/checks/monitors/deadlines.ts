@@ -12,12 +12,12 @@
  *       That also holds once their trace has come back to the process, as a callback or misrouted.
  *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
  *       edge's deadline.
- *   D4. Operations that a saga calls are not checked. A saga continues the trace of the request
+ *   D4. Operations that a workflow calls are not checked. A workflow continues the trace of the request
  *       that started it, and outlives that request.
  *   D5. A call from a process to itself sets no deadline. It comes from a job, whose other calls
  *       have the same trace ID and are not caused by that request.
  */
-import { header, sagaOperations, type System, EVENTS_PATH } from 'holdfast/internal'
+import { header, workflowOperations, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../operations.ts'
 import { findDeclaredEdges } from './declared-edges.ts'
 import {
@@ -74,7 +74,7 @@ export class DeadlineMonitor implements Monitor {
       return undefined
     const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
     if (deadlineMs === undefined) this.#extend(from, traceId, Infinity)
-    if (deadlineMs === undefined || request.sagaAttempt !== undefined) return undefined
+    if (deadlineMs === undefined || request.workflowAttempt !== undefined) return undefined
     const callerRemainingMs = deadlineMs - nowMsOf(from)
     if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isExempt(message)) return undefined
     return {
@@ -84,16 +84,16 @@ export class DeadlineMonitor implements Monitor {
     }
   }
 
-  /** Returns true if the calling service caches this operation, or calls it from a saga. */
+  /** Returns true if the calling service caches this operation, or calls it from a workflow. */
   #isExempt(message: ObservedMessage): boolean {
     const [from, to] = [message.from.process.service, serviceOf(message)]
     return this.#systems.some((system) => {
       const name = findOperationByRoute(system, to, message.request)?.name
       const declared = findDeclaredEdges(system, from, to).flat()
-      const sagas = system.services.find((service) => service.name === from)?.sagas ?? []
+      const workflows = system.services.find((service) => service.name === from)?.workflows ?? []
       return [
         ...declared.filter(({ policy }) => policy.cache !== undefined),
-        ...sagas.flatMap(sagaOperations),
+        ...workflows.flatMap(workflowOperations),
       ].some(({ target, operation }) => target === to && operation.name === name)
     })
   }

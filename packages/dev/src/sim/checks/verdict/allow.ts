@@ -2,7 +2,7 @@
  * The `allow` option of a scenario: failures that are intended and must not be reported.
  */
 import { HoldfastError, type System } from 'holdfast/internal'
-import { listDeclaredSteps } from '../saga-steps.ts'
+import { listDeclaredSteps } from '../workflow-steps.ts'
 import { listHandlers } from '../operations.ts'
 
 /** A handler failure that is intended. */
@@ -10,7 +10,7 @@ export interface AllowedError {
   /**
    * The operation, as the violation names it: `orders.place` for a command or query,
    * `inventory<orders.placed` for a subscription, `orders@expire` for a schedule,
-   * `orders:checkout/reserve` for the functions of a saga's step,
+   * `orders:checkout/reserve` for the functions of a workflow's step,
    * `shop POST /orders/:id` for an unmodified program.
    */
   readonly operation: string
@@ -42,8 +42,8 @@ export interface Allow {
    */
   readonly emptyWorkload?: boolean
   /**
-   * Saga steps, such as `orders:checkout/ship`, whose declared business errors cannot occur at that
-   * point and are therefore not forced. A saga that gets stuck on a real one is still reported.
+   * Workflow steps, such as `orders:checkout/ship`, whose declared business errors cannot occur at that
+   * point and are therefore not forced. A workflow that gets stuck on a real one is still reported.
    *
    * @defaultValue none
    */
@@ -113,7 +113,7 @@ export function validateAllow(
   const step = allow.neverRefused?.find((each) => !calls.includes(each))
   if (step !== undefined)
     throw invalid(
-      `names the unknown saga call '${step}'`,
+      `names the unknown workflow call '${step}'`,
       `The calls are: ${calls.join(', ') || 'none'}.`,
     )
   const operations = [

@@ -1,19 +1,19 @@
 /**
- * Finds an effect of a saga step that its compensation has left in place.
+ * Finds an effect of a workflow step that its compensation has left in place.
  */
 import { stepJobName } from 'holdfast/internal'
 import { at, type Evidence, type Finding, isAccepted, lookAt, quote } from './evidence.ts'
 import type { Effect, History, Statement } from './history.ts'
 
-/** What a compensated saga did to the data that the check read. */
-interface CompensatedSaga {
+/** What a compensated workflow did to the data that the check read. */
+interface CompensatedWorkflow {
   readonly done: readonly Effect[]
   readonly undone: readonly Effect[]
   /** Names the step that had an effect, and says what became of it. */
   readonly blame: (effect: Effect, outcome: string, ...others: readonly Statement[]) => Finding
 }
 
-/** Finds a compensated saga that changed a database or a stub, and undid nothing there. */
+/** Finds a compensated workflow that changed a database or a stub, and undid nothing there. */
 export function findMissingCompensation(evidence: Evidence): Finding | undefined {
   for (const { done, undone, blame } of listCompensated(evidence.failing, evidence)) {
     const targets = new Set(undone.flatMap(targetsOf))
@@ -50,15 +50,15 @@ export function findPartialCompensation(evidence: Evidence): Finding | undefined
   return passing && find(passing) ? undefined : find(failing)
 }
 
-function listCompensated(history: History, evidence: Evidence): readonly CompensatedSaga[] {
+function listCompensated(history: History, evidence: Evidence): readonly CompensatedWorkflow[] {
   const { telemetry } = history
   const ends = evidence.isCheckKnown
     ? telemetry.filter(({ change }) => change === 'compensated')
     : []
-  return ends.map(({ saga, id, traceId }) => {
-    const own = telemetry.filter((each) => each.saga === saga && each.id === id)
+  return ends.map(({ workflow, id, traceId }) => {
+    const own = telemetry.filter((each) => each.workflow === workflow && each.id === id)
     const turnUs = own.find(({ change }) => change === 'compensating')?.atUs ?? 0
-    const effects = listCheckedEffects(history, evidence, traceId, saga)
+    const effects = listCheckedEffects(history, evidence, traceId, workflow)
     const findStep = ({ atUs }: Effect): string | undefined =>
       own.findLast((each) => each.change === 'step-started' && each.atUs <= atUs)?.step
     return {
@@ -71,8 +71,8 @@ function listCompensated(history: History, evidence: Evidence): readonly Compens
           ? `committed ${quote(effect)}`
           : `sent ${effect.request} to ${effect.callee}${at(effect)}`
         return lookAt(
-          `step '${step}' of saga ${saga} ${id}: it ${what}, and ${hasRun ? outcome : 'no compensation ran for it'}`,
-          `${saga}/${step}`,
+          `step '${step}' of workflow ${workflow} ${id}: it ${what}, and ${hasRun ? outcome : 'no compensation ran for it'}`,
+          `${workflow}/${step}`,
           effect.location,
           ...others,
         )
@@ -85,14 +85,14 @@ function listCheckedEffects(
   history: History,
   { isChecked, isCheckedCall }: Evidence,
   traceId: string | undefined,
-  saga = '',
+  workflow = '',
 ): readonly Effect[] {
   // Each attempt of a step's job has a trace of its own.
   const jobs = history.telemetry.filter(({ type }) => type === 'job')
   const ids = new Set(
     jobs
       .filter(
-        (each) => each.traceId === traceId && each.job?.startsWith(stepJobName(saga, '', false)),
+        (each) => each.traceId === traceId && each.job?.startsWith(stepJobName(workflow, '', false)),
       )
       .map(({ id }) => id),
   )
@@ -116,7 +116,7 @@ function listCheckedEffects(
 /** A compensation may write to another table than its step, but not to another database. */
 function targetsOf(effect: Effect): readonly string[] {
   if (!isStatement(effect)) return [effect.callee]
-  // A saga's own database also records its end, which undoes nothing.
+  // A workflow's own database also records its end, which undoes nothing.
   const isLocal = /^[^.<]+[:#]/.test(effect.operation ?? '')
   return isLocal ? effect.writes.map((table) => `${effect.database} ${table}`) : [effect.database]
 }

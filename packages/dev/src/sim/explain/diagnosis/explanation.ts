@@ -9,7 +9,7 @@ import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../../checks/invariants/invariants.ts'
 import { kindOf } from '../../kernel/faults/coverage.ts'
 import { describeJobFault } from '../../features/jobs/describe.ts'
-import { describeSagaFault } from '../../features/sagas/describe.ts'
+import { describeWorkflowFault } from '../../features/workflows/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
@@ -171,7 +171,7 @@ function describeFault(fault: string): string {
   const [, target = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
   return (
     FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ??
-    describeSagaFault(fault) ??
+    describeWorkflowFault(fault) ??
     describeJobFault(fault) ??
     fault
   )

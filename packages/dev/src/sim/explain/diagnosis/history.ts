@@ -78,7 +78,7 @@ type Field =
   | 'status'
   | 'refusal'
   | 'replayed'
-  | 'saga'
+  | 'workflow'
   | 'job'
   | 'change'
   | 'step'

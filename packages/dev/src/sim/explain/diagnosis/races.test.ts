@@ -105,20 +105,20 @@ test('a reader is named if it passed a row whose transaction began earlier and c
   assert.equal(findLateTimestamp(compare(late, late)), undefined)
 })
 
-function explainSagaWith(job: string): readonly string[] | undefined {
-  const saga = { type: 'saga', saga: 'trip', id: 's', traceId: 'saga' }
+function explainWorkflowWith(job: string): readonly string[] | undefined {
+  const workflow = { type: 'workflow', workflow: 'trip', id: 's', traceId: 'workflow' }
   const telemetry = [
-    { ...saga, atUs: 1, change: 'step-started', step: 'book' },
-    { type: 'job', job, id: 'j', atUs: 2, traceId: 'saga' },
+    { ...workflow, atUs: 1, change: 'step-started', step: 'book' },
+    { type: 'job', job, id: 'j', atUs: 2, traceId: 'workflow' },
     { type: 'job', job, id: 'j', atUs: 3, traceId: 'attempt' },
-    { ...saga, atUs: 20, change: 'compensating' },
-    { ...saga, atUs: 30, change: 'compensated' },
+    { ...workflow, atUs: 20, change: 'compensating' },
+    { ...workflow, atUs: 30, change: 'compensated' },
   ]
   const failing = { ...toHistory([createUpdate(job, 10, { traceId: 'attempt' })]), telemetry }
   return findMissingCompensation({ ...compare([], []), failing })?.places
 }
 
-test('the effects of the job of a step belong to its saga, and those of other jobs do not', () => {
-  assert.deepEqual(explainSagaWith('trip/book'), ['trip/book'])
-  assert.equal(explainSagaWith('notify'), undefined)
+test('the effects of the job of a step belong to its workflow, and those of other jobs do not', () => {
+  assert.deepEqual(explainWorkflowWith('trip/book'), ['trip/book'])
+  assert.equal(explainWorkflowWith('notify'), undefined)
 })

@@ -5,7 +5,7 @@
  * last consequence. If none applies, the report says so instead of guessing.
  */
 import type { Violation } from '../../checks/violation.ts'
-import { summarizeSaga } from '../../features/sagas/describe.ts'
+import { summarizeWorkflow } from '../../features/workflows/describe.ts'
 import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import type { ShrinkResult } from '../shrink/shrink.ts'
@@ -100,7 +100,7 @@ export function diagnose({
   }
   if (!isAboutData) return { text: 'Look at the error described above.', places: [] }
   const advice =
-    summarizeSaga(faults, steps) ??
+    summarizeWorkflow(faults, steps) ??
     (passing ? 'The diagram shows this run beside one that passes.' : 'No similar run passes.')
   return { text: `${NO_CAUSE} ${advice}`, places: [] }
 }

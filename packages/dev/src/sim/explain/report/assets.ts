@@ -34,7 +34,7 @@ svg { max-width: 100%; height: auto } text { font: 12px ui-monospace, Menlo, Con
 .lost > line { stroke: var(--bad); stroke-dasharray: 6 4 } .step .cross { fill: var(--bad); text-anchor: middle; font-size: 18px }
 .faulted > line { stroke-width: 4 } .faulted text { font-weight: 700 }
 .late > line, .duplicate > line { stroke: var(--late) } .late > path, .duplicate > path { fill: var(--late) }
-.lost text { fill: var(--bad) } .late text, .duplicate text { fill: var(--late) } .emit text, .saga text { fill: var(--good) }
+.lost text { fill: var(--bad) } .late text, .duplicate text { fill: var(--late) } .emit text, .workflow text { fill: var(--good) }
 circle { fill: var(--dim) } .commit circle { fill: var(--paper); stroke: var(--response); stroke-width: 3 }
 .crash text, .pause text, .jump text, .fault text { fill: var(--bad) } .pause circle, .jump circle, .fault circle { fill: var(--bad) }
 .violation > line { stroke: var(--bad); stroke-width: 2 } .violation text { fill: var(--bad); font-weight: 600 }

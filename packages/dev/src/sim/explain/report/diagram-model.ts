@@ -9,7 +9,7 @@
  *       of a fault, and the last ones in the run. The last two groups include only requests that
  *       were handled.
  */
-import { describeSagaChange } from '../../features/sagas/describe.ts'
+import { describeWorkflowChange } from '../../features/workflows/describe.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import { nameRequest, nameResponse } from './message-text.ts'
 
@@ -47,7 +47,7 @@ export interface Mark {
     | 'emit'
     | 'fault'
     | 'skip'
-    | 'saga'
+    | 'workflow'
     | 'violation'
   readonly text: string
   /** The line of the user's code, such as `orders/service.ts:12`. */
@@ -305,8 +305,8 @@ function faultMark(atUs: number, fault: string): readonly Mark[] {
 function telemetryMark(line: string, atUs: number, detail: string): readonly Mark[] {
   const [, event] = /^type=event\.emitted event=(\S+)/.exec(detail) ?? []
   if (event !== undefined) return [{ line, atUs, kind: 'emit', text: `emitted ${event}` }]
-  const text = describeSagaChange(detail)
-  return text === undefined ? [] : [{ line, atUs, kind: 'saga', text }]
+  const text = describeWorkflowChange(detail)
+  return text === undefined ? [] : [{ line, atUs, kind: 'workflow', text }]
 }
 
 function sqlMark({ source: line, atUs, detail, info }: TraceStep): Mark {

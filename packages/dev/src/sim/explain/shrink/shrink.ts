@@ -52,8 +52,8 @@ const LARGE_FAULT_COUNT = 10
  * come first.
  */
 const LIKELY_FAULT_KINDS: readonly string[] = [
-  'saga-refusal',
-  'saga-cancel',
+  'workflow-refusal',
+  'workflow-cancel',
   'job-crash',
   'job-cancel',
   'shard-move',
@@ -106,7 +106,7 @@ const IMMEDIATE_VIOLATIONS: ReadonlySet<ViolationKind> = new Set([
   'uncaught',
   'unsimulated-io',
   'handler',
-  'saga',
+  'workflow',
 ])
 const CUTOFF_FACTOR = 1.5
 

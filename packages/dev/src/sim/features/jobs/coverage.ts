@@ -16,7 +16,7 @@ export const COMMIT_ROWS_MAX = 8
 
 /** How one commit of a job was tested. A checkpoint, a transaction and the completion are commits. */
 export interface JobCommitCoverage {
-  /** Such as `reports#export`, or `orders:checkout/charge` for a saga's `run` step. */
+  /** Such as `reports#export`, or `orders:checkout/charge` for a workflow's `run` step. */
   readonly job: string
   /** The position among the job's commits, from 1 to 8. The last includes all later ones. */
   readonly commit: number

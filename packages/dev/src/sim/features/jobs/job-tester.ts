@@ -5,7 +5,7 @@
  *
  * Invariants:
  *   T1. The nth job of a name gets at most one fault, which depends only on the seed and n.
- *   T2. As for sagas, these faults are also injected after the fault phase, and each ends by itself.
+ *   T2. As for workflows, these faults are also injected after the fault phase, and each ends by itself.
  *   T3. A run without jobs is not changed.
  */
 import {
@@ -20,7 +20,7 @@ import {
   type System,
   type TelemetryEvent,
 } from 'holdfast/internal'
-import { mustComplete } from '../../checks/saga-steps.ts'
+import { mustComplete } from '../../checks/workflow-steps.ts'
 import type { ServiceParts } from '../../cluster/cluster-feature.ts'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
@@ -228,7 +228,7 @@ export class JobTester implements SimulatedFeature {
 
   #explainExclusion(job: Job, name: JobCase): string | undefined {
     const { system, allowed } = this.#options
-    if (name === 'cancel' && mustComplete(system, job)) return 'its saga would need an operator'
+    if (name === 'cancel' && mustComplete(system, job)) return 'its workflow would need an operator'
     return allowed.includes(KINDS[name]) ? undefined : `\`faults\` does not include ${KINDS[name]}`
   }
 

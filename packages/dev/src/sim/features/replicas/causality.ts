@@ -9,7 +9,7 @@
  *   K1. A caller knows a commit only if it has received an intact, successful response from the
  *       request that made it, or from one that knew it. A workload client also knows what its
  *       read-your-writes queries have shown it.
- *   K2. A subscription or a saga knows the commits that its trace has already made.
+ *   K2. A subscription or a workflow knows the commits that its trace has already made.
  *   K3. Any response may tell a caller that a failover lost a commit, so afterward the caller no
  *       longer expects to read it.
  *   K4. A caller knows events as it knows commits. A query passes them on to its calls only if it is
@@ -233,11 +233,11 @@ export class Causality {
     })
   }
 
-  /** Returns what the running subscription or saga step knew when it made its first call (K2). */
+  /** Returns what the running subscription or workflow step knew when it made its first call (K2). */
   #findTriggers(): Knowledge {
     const context = currentContext()
     if (context === undefined) return new Map()
-    if (context.sagaAttempt === undefined && !context.operation.includes('<')) return new Map()
+    if (context.workflowAttempt === undefined && !context.operation.includes('<')) return new Map()
     const trace = [...(this.#traces.get(context.trace.traceId) ?? [])]
     // Such a handler reads whatever has survived a failover.
     const excused = trace.map(([name, each]) => [name, { ...each, isExcused: true }] as const)

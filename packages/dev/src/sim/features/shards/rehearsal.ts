@@ -17,7 +17,7 @@ import type { QueryRunner } from '../../database/execute.ts'
 import type { Inspect } from '../../database/lockstep/lockstep.ts'
 import type { Postgres, Query } from '../../database/postgres.ts'
 import type { QueryResult } from '../../database/transaction-state.ts'
-import { withoutIndexes } from '../../checks/saga-steps.ts'
+import { withoutIndexes } from '../../checks/workflow-steps.ts'
 import { findSender, findSenderLine, type Sender } from '../../database/statement-origin.ts'
 import {
   findReadTables,

@@ -10,7 +10,7 @@
  *       fault with `only` does not change any other.
  *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
  *       whole run. `resume` opens another window after skipped time. Faults that are directed at a
- *       saga's step or a job's commit are injected whenever it is reached, and so is a planned crash
+ *       workflow's step or a job's commit are injected whenever it is reached, and so is a planned crash
  *       during a first start.
  *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
  *       remove earlier faults without moving later ones.
@@ -53,11 +53,11 @@ export const FAULT_KINDS = [
   'broker-duplicate',
   'broker-reorder',
   'broker-rebalance',
-  'saga-refusal',
-  'saga-response-loss',
-  'saga-crash',
-  'saga-cancel',
-  'saga-late-call',
+  'workflow-refusal',
+  'workflow-response-loss',
+  'workflow-crash',
+  'workflow-cancel',
+  'workflow-late-call',
   'shard-move',
   'shard-revert',
   'job-crash',
@@ -78,7 +78,7 @@ export const FAULT_KINDS = [
  *   `standby` or quorum durability).
  * - Read replicas: `replica-lag`, `replica-pause`, `replica-disconnect`, `replica-crash`.
  * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`, `broker-rebalance`.
- * - Saga steps: `saga-refusal`, `saga-response-loss`, `saga-crash`, `saga-cancel`, `saga-late-call`.
+ * - Workflow steps: `workflow-refusal`, `workflow-response-loss`, `workflow-crash`, `workflow-cancel`, `workflow-late-call`.
  * - Jobs: `job-crash`, `job-pause`, `job-cancel`.
  * - Sharded services: `shard-move`, `shard-revert`.
  */
@@ -121,12 +121,12 @@ const PROBABILITY_MAX: Readonly<Record<FaultKind, number>> = {
   'broker-rebalance': 0.2,
   'shard-move': 0.15,
   'shard-revert': 0.15,
-  // These are not drawn at random. They take turns (`features/sagas/cases.ts`).
-  'saga-refusal': 0,
-  'saga-response-loss': 0,
-  'saga-crash': 0,
-  'saga-cancel': 0,
-  'saga-late-call': 0,
+  // These are not drawn at random. They take turns (`features/workflows/cases.ts`).
+  'workflow-refusal': 0,
+  'workflow-response-loss': 0,
+  'workflow-crash': 0,
+  'workflow-cancel': 0,
+  'workflow-late-call': 0,
   // These are chosen for each job (`features/jobs/job-tester.ts`).
   'job-crash': 0,
   'job-pause': 0,
@@ -290,7 +290,7 @@ export class Faults {
   }
 
   /**
-   * Decides whether to inject a fault that is directed at a saga or a job, in any phase, and records
+   * Decides whether to inject a fault that is directed at a workflow or a job, in any phase, and records
    * it if so. A plan takes the place of `isChosen`.
    */
   injectDirected(name: string, isChosen: boolean): boolean {

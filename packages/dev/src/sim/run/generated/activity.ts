@@ -1,5 +1,5 @@
 /**
- * Records what the system does in response to a request: its calls, writes and saga steps.
+ * Records what the system does in response to a request: its calls, writes and workflow steps.
  *
  * A generated workload waits for the system after each request, so everything that happens in
  * between belongs to that request, except for the work of schedules and leaders.
@@ -29,45 +29,45 @@ const STUCK_REPORTS_MIN = 3
 /** What happened during one request, or one group of requests. */
 export class Activity {
   readonly calls: Call[] = []
-  /** The calls that succeeded, each with the saga step that was running. */
-  readonly accepted: (Call & { readonly sagaStep: string | undefined })[] = []
+  /** The calls that succeeded, each with the workflow step that was running. */
+  readonly accepted: (Call & { readonly workflowStep: string | undefined })[] = []
   readonly commits: Commit[] = []
-  /** The application's statements and the saga steps that ran. */
+  /** The application's statements and the workflow steps that ran. */
   readonly reached: Set<string> = new Set()
-  /** The tables that saga steps wrote, as `database.table`. */
-  readonly sagaWrites: Set<string> = new Set()
-  readonly sagaEvents: Extract<TelemetryEvent, { readonly type: 'saga' }>[] = []
+  /** The tables that workflow steps wrote, as `database.table`. */
+  readonly workflowWrites: Set<string> = new Set()
+  readonly workflowEvents: Extract<TelemetryEvent, { readonly type: 'workflow' }>[] = []
   hasJobs = false
   /** True if PostgreSQL asked the application to retry a transaction. */
   hasSerializationFailure = false
 
   /** The step that is running. There is none once the compensation has begun. */
-  get sagaStep(): string | undefined {
-    const last = this.sagaEvents.findLast(({ change }) =>
+  get workflowStep(): string | undefined {
+    const last = this.workflowEvents.findLast(({ change }) =>
       /^(?:step-started|compensating)$/.test(change),
     )
     return last?.change === 'step-started' ? last.step : undefined
   }
 
-  /** The number of sagas that have begun to compensate. */
+  /** The number of workflows that have begun to compensate. */
   get compensations(): number {
-    const events = this.sagaEvents.filter(({ change }) => change.includes('compensat'))
-    return new Set(events.map(({ saga, id }) => `${saga} ${id}`)).size
+    const events = this.workflowEvents.filter(({ change }) => change.includes('compensat'))
+    return new Set(events.map(({ workflow, id }) => `${workflow} ${id}`)).size
   }
 
-  /** Why a compensation keeps failing, if its saga has repeatedly reported itself as stuck. */
+  /** Why a compensation keeps failing, if its workflow has repeatedly reported itself as stuck. */
   get stuckReason(): string | undefined {
-    const stuck = this.sagaEvents.filter(({ change }) => change === 'stuck')
+    const stuck = this.workflowEvents.filter(({ change }) => change === 'stuck')
     const isStuck =
       this.compensations > 0 &&
       stuck.length >= STUCK_REPORTS_MIN &&
-      this.sagaEvents.at(-1) === stuck.at(-1)
+      this.workflowEvents.at(-1) === stuck.at(-1)
     return isStuck ? stuck.at(-1)?.detail : undefined
   }
 
-  /** True if there were sagas, and each of them both started and was compensated. */
+  /** True if there were workflows, and each of them both started and was compensated. */
   get isCompensated(): boolean {
-    const all = [...Map.groupBy(this.sagaEvents, ({ saga, id }) => `${saga} ${id}`).values()]
+    const all = [...Map.groupBy(this.workflowEvents, ({ workflow, id }) => `${workflow} ${id}`).values()]
     return (
       all.length > 0 &&
       all.every(
@@ -108,9 +108,9 @@ export class ActivityObserver implements RunObserver {
 
   onTelemetry(event: TelemetryEvent): void {
     if (event.type === 'job') this.activity.hasJobs = true
-    if (event.type !== 'saga') return
-    this.activity.sagaEvents.push(event)
-    this.activity.reached.add(`saga ${event.saga} ${event.step} ${event.change}`)
+    if (event.type !== 'workflow') return
+    this.activity.workflowEvents.push(event)
+    this.activity.reached.add(`workflow ${event.workflow} ${event.step} ${event.change}`)
   }
 
   intercept(routed: RoutedRequest, inner: Interception | undefined): Interception {
@@ -136,7 +136,7 @@ export class ActivityObserver implements RunObserver {
           this.succeeded.add(call.operation)
           const isNew = !isToProvider || this.#addProviderEffect(call, routed, stateHash)
           if (isTimed && isToProvider) this.timed.add(`${call.callee}.requests`)
-          if (isNew && !isTimed) activity.accepted.push({ ...call, sagaStep: activity.sagaStep })
+          if (isNew && !isTimed) activity.accepted.push({ ...call, workflowStep: activity.workflowStep })
         }
         const verdicts = [inner?.onResponse?.(response), outer?.onResponse?.(response)]
         return verdicts.includes('lose') ? 'lose' : 'deliver'
@@ -206,8 +206,8 @@ export class ActivityObserver implements RunObserver {
         // Some SQL clients write values into the text.
         const statement = summary.replaceAll(/'[^']*'?|(?<![\w$])\d+/g, '?')
         if (isUserStatement && !isControl) activity.reached.add(`sql ${database} ${statement}`)
-        if (activity.sagaStep !== undefined)
-          for (const table of tables) activity.sagaWrites.add(table)
+        if (activity.workflowStep !== undefined)
+          for (const table of tables) activity.workflowWrites.add(table)
         if (hasWritten) this.#uncommitted.set(session, statement)
         const write = this.#uncommitted.get(session)
         if (write === undefined || session.status !== 'idle') return

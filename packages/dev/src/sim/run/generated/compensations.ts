@@ -38,12 +38,12 @@ export function checkCompensation(
   } = turn
   if (sent === undefined || others.length > 0) return undefined
   const { name, isDeclared } = sent.step.endpoint
-  const { sagaEvents, compensations, stuckReason } = activity
-  // After a fault, the saga has had minutes. Its compensation may be failing because of what is left.
+  const { workflowEvents, compensations, stuckReason } = activity
+  // After a fault, the workflow has had minutes. Its compensation may be failing because of what is left.
   const isCompensated =
     activity.isCompensated || stuckReason !== undefined || (isCausedByFault && compensations > 0)
   const isRefused =
-    sagaEvents.length === 0 &&
+    workflowEvents.length === 0 &&
     isDeclared &&
     sent.reply.kind === 'refused' &&
     turn.faults.length === 0
@@ -86,15 +86,15 @@ function findQuantity(
         (each) => each.column !== column && each.to - each.from === to - from,
       )
       if (ignored.has(`${table}.${column}`)) return false
-      // The handler that starts a saga can also reserve something for it, but more often it only counts.
-      const isTaken = activity.sagaWrites.has(table)
+      // The handler that starts a workflow can also reserve something for it, but more often it only counts.
+      const isTaken = activity.workflowWrites.has(table)
         ? !COUNTER.test(toWords(column))
         : RESERVED.test(toWords(column))
       return to < from || (isTaken && !isOffset)
     })
     if (left !== undefined)
       return {
-        detail: `${left.table}.${left.column} was ${left.from} before the saga, and is ${left.to} after its compensation`,
+        detail: `${left.table}.${left.column} was ${left.from} before the workflow, and is ${left.to} after its compensation`,
         changes: [change],
       }
   }
@@ -110,11 +110,11 @@ function findProviderEffect(
   const effects = activity.accepted.filter(
     ({ isExternal, kind }) => isExternal && kind === 'command',
   )
-  for (const { callee, operation, sagaStep } of effects) {
-    const own = activity.sagaEvents
-      .filter(({ step }) => step === sagaStep)
+  for (const { callee, operation, workflowStep } of effects) {
+    const own = activity.workflowEvents
+      .filter(({ step }) => step === workflowStep)
       .map(({ change }) => change)
-    const isUndone = effects.some((each) => each.callee === callee && each.sagaStep === undefined)
+    const isUndone = effects.some((each) => each.callee === callee && each.workflowStep === undefined)
     const rows = changes.filter(({ table }) => table === `${callee}.requests`)
     // A step that failed by itself may have been declined with a successful status.
     const needsUndo = own.includes('step-completed')
@@ -122,7 +122,7 @@ function findProviderEffect(
       : isCausedByFault
     if (needsUndo && !isUndone && rows.length > 0)
       return {
-        detail: `the step '${sagaStep}' called ${operation}, but the compensation sent ${callee} no new command`,
+        detail: `the step '${workflowStep}' called ${operation}, but the compensation sent ${callee} no new command`,
         changes: rows,
       }
   }

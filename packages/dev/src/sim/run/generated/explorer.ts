@@ -2,7 +2,7 @@
  * Chooses the steps of a workload while it runs without faults, one request at a time.
  *
  * It prefers operations that have not succeeded, and those that have just reached new statements or
- * saga steps. After a write it often sends a similar request, which the race check can overlap with it.
+ * workflow steps. After a write it often sends a similar request, which the race check can overlap with it.
  *
  * Invariants:
  *   X1. The steps depend only on the seed and the system, not on other seeds, so a seed replays alone.
@@ -72,7 +72,7 @@ export function hasEffect({ reply, turn }: Baseline): boolean {
   const { changes, activity } = turn
   return (
     reply.kind === 'ok' &&
-    (changes.length > 0 || activity.hasJobs || activity.sagaEvents.length > 0)
+    (changes.length > 0 || activity.hasJobs || activity.workflowEvents.length > 0)
   )
 }
 

@@ -150,15 +150,15 @@ async function replaySubset(
   )
 }
 
-/** Refuses and cancels the steps of sagas in turn. */
+/** Refuses and cancels the steps of workflows in turn. */
 async function forceCompensations(
   experiment: Experiment,
   baseline: readonly Baseline[],
 ): Promise<void> {
   const faults = allowedFaultKinds(experiment.options).filter(
-    (kind) => kind === 'saga-refusal' || kind === 'saga-cancel',
+    (kind) => kind === 'workflow-refusal' || kind === 'workflow-cancel',
   )
-  if (faults.length === 0 || !baseline.some(({ turn }) => turn.activity.sagaEvents.length > 0))
+  if (faults.length === 0 || !baseline.some(({ turn }) => turn.activity.workflowEvents.length > 0))
     return
   const ended = await experiment.run(
     async (player) => {
@@ -237,7 +237,7 @@ function combineRuns({ results, failure, exercised, steps }: Experiment, stage: 
     engineLimits: mergeLimits(results.flatMap(({ engineLimits }) => engineLimits)),
     reached: [...new Set(results.flatMap(({ reached }) => reached))],
     outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
-    sagas: results.flatMap(({ sagas }) => sagas),
+    workflows: results.flatMap(({ workflows }) => workflows),
     jobs: results.flatMap(({ jobs }) => jobs),
     exercised,
     violations: main.violations.map((each) => ({ ...each, stage })),

@@ -56,7 +56,7 @@ export interface Turn {
   readonly changes: readonly RowChange[]
   readonly activity: Activity
   readonly faults: readonly DirectedFault[]
-  /** The number of sagas, jobs and events that wait for a timer. Infinity if the system is still busy. */
+  /** The number of workflows, jobs and events that wait for a timer. Infinity if the system is still busy. */
   readonly backlog: number
   readonly endedAtUs: number
 }
@@ -156,8 +156,8 @@ export class Player {
     )
     const isRead = steps.every(({ endpoint }) => endpoint.isQuery) && activity.commits.length === 0
     const backlog = await this.#settle(isRead ? 0 : PROGRAM_QUIET_MS, isComplete)
-    // A saga reports its last change only when the response to the commit has arrived.
-    if (activity.sagaEvents.length > 0) await this.#sleep(SETTLE.pollMs)
+    // A workflow reports its last change only when the response to the commit has arrived.
+    if (activity.workflowEvents.length > 0) await this.#sleep(SETTLE.pollMs)
     disturbance.end()
     this.#observer.disturbance = undefined
     return this.#conclude({ sent, before, activity, faults: disturbance.injected, backlog })

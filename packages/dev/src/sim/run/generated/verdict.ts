@@ -18,12 +18,12 @@ export function isJudged(
 ): boolean {
   const { compensations } = activity
   if (backlog === Infinity) return false
-  // Sagas are not isolated: one that is compensated later can make another fail.
+  // Workflows are not isolated: one that is compensated later can make another fail.
   if (sent.length > 1)
     return (
       compensations <= 1 && (faults.length === 0 || sent.every(({ reply }) => reply.kind === 'ok'))
     )
-  // A saga may give up under faults, and nothing is promised about a request that was not acknowledged.
+  // A workflow may give up under faults, and nothing is promised about a request that was not acknowledged.
   const hasGivenUp = baseline.some((each) => compensations > each.activity.compensations)
   const isAcknowledged = sent.every(
     ({ reply }) => reply.kind === 'ok' || reply.kind === baseline[0]?.sent[0]?.reply.kind,

@@ -5,7 +5,7 @@
  * time can be skipped as soon as nothing is due.
  *
  * Invariants:
- *   B1. A skip never passes a delayed event, a retry, a timer of a saga or a job, or an
+ *   B1. A skip never passes a delayed event, a retry, a timer of a workflow or a job, or an
  *       application's timeout.
  *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
  */
@@ -50,12 +50,12 @@ const UNSKIPPED_US_MAX = 60 * SECOND_US
 
 const SLOTS_MAX = 100
 
-/** The events, jobs, sagas, projections and schedules of one run. */
+/** The events, jobs, workflows, projections and schedules of one run. */
 export class BackgroundWork {
   readonly #context: BackgroundContext
   readonly #timers: DurableTimers
   readonly #jobs: RunningJobs
-  /** What each job or saga that has failed will retry, by the name of its timer. */
+  /** What each job or workflow that has failed will retry, by the name of its timer. */
   readonly #retrying = new Map<string, string>()
 
   constructor(context: BackgroundContext) {
@@ -66,8 +66,8 @@ export class BackgroundWork {
 
   onTelemetry(event: TelemetryEvent): void {
     this.#jobs.onTelemetry(event)
-    if (event.type !== 'saga' && event.type !== 'job') return
-    const name = `${event.type} ${event.type === 'job' ? event.job : event.saga} ${event.id}`
+    if (event.type !== 'workflow' && event.type !== 'job') return
+    const name = `${event.type} ${event.type === 'job' ? event.job : event.workflow} ${event.id}`
     if (event.change === 'step-failed') this.#retrying.set(name, `a step (${event.detail})`)
     else if (event.change === 'retrying') this.#retrying.set(name, `its function (${event.detail})`)
     else this.#retrying.delete(name)

@@ -22,12 +22,12 @@ import type { Scheduler } from '../../kernel/scheduler.ts'
 /** Limits the events, because code that retries without a delay would never finish. */
 const EVENTS_MAX = 200_000
 
-/** Enough for a saga that retries every few minutes until its default timeout of 24 hours. */
+/** Enough for a workflow that retries every few minutes until its default timeout of 24 hours. */
 const TIMER_WAITS_DEFAULT = 1_000
 
 /**
  * Schedules are stopped after this many waits that did not reduce the number of timers. A schedule
- * that starts a saga or emits a delayed event in every slot would otherwise keep the run alive.
+ * that starts a workflow or emits a delayed event in every slot would otherwise keep the run alive.
  */
 const WAITS_WITH_SCHEDULES_MAX = 10
 

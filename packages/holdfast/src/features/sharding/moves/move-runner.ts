@@ -1,14 +1,14 @@
 /**
- * Runs the saga of one move in this process, and reports its progress.
+ * Runs the workflow of one move in this process, and reports its progress.
  */
 import type { Database } from '../../../db/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { Wakeup } from '../../../base/async/index.ts'
-import { type CallOutcome, renewForegroundClaim, runInForeground } from '../../sagas/index.ts'
+import { type CallOutcome, renewForegroundClaim, runInForeground } from '../../workflows/index.ts'
 import { sleep } from '../../../base/world/index.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
-import { ABORTED, moveSaga } from './move-saga.ts'
+import { ABORTED, moveWorkflow } from './move-workflow.ts'
 import { finishMove, type MoveProgress, saveHeartbeat } from './move-store.ts'
 import type { MoveStep, RunMoveOptions } from './move.ts'
 import { MoveSteps } from './steps.ts'
@@ -27,7 +27,7 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
   'HF_SHARD_MISMATCH',
 ])
 
-/** The step of each of the saga's operations. */
+/** The step of each of the workflow's operations. */
 const STEPS = {
   prepare: 'prepare',
   copy: 'copy',
@@ -86,7 +86,7 @@ export class MoveRunner {
       }
     })()
     try {
-      await this.#runSaga()
+      await this.#runWorkflow()
     } finally {
       state.isRunning = false
       stop.signal()
@@ -96,14 +96,14 @@ export class MoveRunner {
   }
 
   get #claim(): Parameters<typeof renewForegroundClaim>[1] {
-    return { saga: moveSaga(), id: this.#run.move.id, owner: `mover/${this.#token}` }
+    return { workflow: moveWorkflow(), id: this.#run.move.id, owner: `mover/${this.#token}` }
   }
 
   get #shouldStop(): boolean {
     return this.#isSuperseded || this.#options.signal?.aborted === true
   }
 
-  async #runSaga(): Promise<void> {
+  async #runWorkflow(): Promise<void> {
     const { service, world } = this.#run
     while (!this.#shouldStop && this.#failures < FAILURES_MAX) {
       const result = await runInForeground({
@@ -124,7 +124,7 @@ export class MoveRunner {
     return undefined
   }
 
-  /** Ends the move after its saga, so that a crash in between leaves something to resume. */
+  /** Ends the move after its workflow, so that a crash in between leaves something to resume. */
   async #finish(): Promise<void> {
     const { source, move } = this.#run
     const isCompleted = (await source.phase()) === 'completed'
@@ -132,7 +132,7 @@ export class MoveRunner {
   }
 
   async #execute(operation: string): Promise<CallOutcome> {
-    // The saga's contract has exactly these operations.
+    // The workflow's contract has exactly these operations.
     const name = operation as keyof MoveSteps
     this.#step = STEPS[name]
     try {

@@ -2,13 +2,13 @@
  * Creates the mover, through which operators start, resume and revert moves.
  */
 import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/index.ts'
-import { cancelSaga, startSaga } from '../../sagas/index.ts'
+import { cancelWorkflow, startWorkflow } from '../../workflows/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
 import { deleteLeftovers } from './delete-rows.ts'
 import { refusal } from './errors.ts'
 import { MoveRunner } from './move-runner.ts'
-import { moveSaga } from './move-saga.ts'
+import { moveWorkflow } from './move-workflow.ts'
 import { getMove, getScope, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
 import type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, RunMoveOptions } from './move.ts'
 import { Participant } from './participant.ts'
@@ -65,7 +65,7 @@ class ShardMover implements Mover {
       const conflicts = await insertMove(tx, { ...move, scope: scopeOf(service, sharding) })
       if (conflicts.length > 0) throw refusal(conflicts.join('; '))
       await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
-      await startSaga(tx, moveSaga(), { id })
+      await startWorkflow(tx, moveWorkflow(), { id })
       tx.beforeCommit(audit(request, to, `move ${id} from ${from}${purpose}`))
       return getMove(tx, id)
     })
@@ -123,7 +123,7 @@ class ShardMover implements Mover {
     const isInTime =
       found.finishedAt === undefined &&
       (await directory.transaction(SHORT, async (tx) => {
-        const result = await cancelSaga(tx, { name: moveSaga().name, id }, reason)
+        const result = await cancelWorkflow(tx, { name: moveWorkflow().name, id }, reason)
         if (result !== 'canceled') return false
         await markReverting(tx, id, reason)
         tx.beforeCommit(audit(by, to, `revert move ${id}`))

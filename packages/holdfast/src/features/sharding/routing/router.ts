@@ -36,7 +36,7 @@ import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
 import {
-  SAGAS_WITHOUT_KEY,
+  WORKFLOWS_WITHOUT_KEY,
   withoutShardedTables,
   withoutUnshardedWrites,
 } from './unsharded-work.ts'
@@ -87,7 +87,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     return (this.#unsharded ??= {
       ...context,
       database: withoutShardedTables(context.database, this.sharding),
-      hooks: [...(context.hooks ?? []), SAGAS_WITHOUT_KEY],
+      hooks: [...(context.hooks ?? []), WORKFLOWS_WITHOUT_KEY],
     })
   }
 

@@ -1,16 +1,16 @@
 /**
  * Makes the rows that Holdfast wrote before a service was sharded safe for a move.
  *
- * Sagas and events get their bucket from the declared shard keys. An inbox row holds only a hash of
+ * Workflows and events get their bucket from the declared shard keys. An inbox row holds only a hash of
  * its input, so its bucket is unknown. It is copied to every shard that receives a bucket, and
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished saga or job, a job's schedule, or an event that is ordered or
+ *   U1. No move starts while an unfinished workflow or job, a job's schedule, or an event that is ordered or
  *       cancelable, has no bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
- *   U3. No move starts that would separate a child saga from a parent that still needs it.
+ *   U3. No move starts that would separate a child workflow from a parent that still needs it.
  */
 import { receivePrincipal } from '../../../execution/auth/index.ts'
 import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
@@ -24,7 +24,7 @@ import type {
 } from '../../../model/index.ts'
 import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
 import { decodeValue } from '../../jobs/index.ts'
-import { decodeState } from '../../sagas/index.ts'
+import { decodeState } from '../../workflows/index.ts'
 import { validate } from '../../../model/serialization/index.ts'
 import { bucketOf } from './bucket.ts'
 import { type AssignMode, assignStreams } from './unassigned-streams.ts'
@@ -41,7 +41,7 @@ const SCAN = { timeoutMs: 3_600_000, readOnly: true }
 const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
 
 /**
- * Assigns old sagas, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
+ * Assigns old workflows, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
  * a move copies anything. It can be repeated.
  *
  * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
@@ -69,7 +69,7 @@ export async function findUnassignedProblems(source: Source): Promise<readonly s
   }
 }
 
-/** Assigns old sagas, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
+/** Assigns old workflows, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
 export async function assignBuckets(source: Source): Promise<void> {
   await assignAll(source, 'assign')
   // Their channels are hashes. A client that still needs one of them is told to reload.
@@ -79,17 +79,17 @@ export async function assignBuckets(source: Source): Promise<void> {
 const PASSES_MAX = 5
 
 const FIND_UNFINISHED = `
-  select from hf.saga where ${IS_UNASSIGNED} and name = any($1::text[])
+  select from hf.workflow where ${IS_UNASSIGNED} and name = any($1::text[])
   union all select from hf.job_schedule where ${IS_UNASSIGNED}
   union all select from hf.job where ${IS_UNASSIGNED} and expires_at is null limit 1`
 
 async function assignAll(source: Source, mode: AssignMode): Promise<void> {
-  // Until a saga or a job has a bucket, what it starts and emits has none either.
+  // Until a workflow or a job has a bucket, what it starts and emits has none either.
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
-    await assignSagas(source, mode)
+    await assignWorkflows(source, mode)
     await assignJobs(source, mode, JOB_SCHEDULES)
     await assignJobs(source, mode, JOBS)
-    const names = source.service.sagas.map(({ name }) => name)
+    const names = source.service.workflows.map(({ name }) => name)
     if (
       mode === 'check' ||
       (await source.database.query(FIND_UNFINISHED, [names], TIMEOUT)).rowCount === 0
@@ -110,7 +110,7 @@ export async function syncUnassignedInbox(source: Database, target: Database): P
   await copyInbox(source, target, `state = 'cancelled'`)
 }
 
-interface SagaRow {
+interface WorkflowRow {
   readonly name: string
   readonly id: string
   readonly status: string
@@ -119,68 +119,68 @@ interface SagaRow {
   readonly signal: { readonly event: string; readonly payload: unknown } | null
 }
 
-type SagaWithParent = SagaRow & { readonly parent: SagaRow | null }
+type WorkflowWithParent = WorkflowRow & { readonly parent: WorkflowRow | null }
 
-const SAGA_COLUMNS = `name, id, status, progress - 'steps' as progress, context->'principal' as principal,
+const WORKFLOW_COLUMNS = `name, id, status, progress - 'steps' as progress, context->'principal' as principal,
     signals->0 as signal`
 
-// A saga that this release does not declare has finished, or the release would not have started.
-const SELECT_SAGAS = `
-  select ${SAGA_COLUMNS}, (select to_json(parent) from (select ${SAGA_COLUMNS} from hf.saga
+// A workflow that this release does not declare has finished, or the release would not have started.
+const SELECT_WORKFLOWS = `
+  select ${WORKFLOW_COLUMNS}, (select to_json(parent) from (select ${WORKFLOW_COLUMNS} from hf.workflow
       where name = child.context->'parent'->>'name' and id = child.context->'parent'->>'id' and name = any($1::text[])
         and hf.is_parent_open(child.context->'parent')) as parent) as parent
-  from hf.saga as child where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
+  from hf.workflow as child where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
   order by name, id limit ${PAGE_ROWS}`
 
-// The new token ends a run that has no fence. The saga continues from its last checkpoint.
-const ASSIGN_SAGAS = `
+// The new token ends a run that has no fence. The workflow continues from its last checkpoint.
+const ASSIGN_WORKFLOWS = `
   with given as (select * from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)),
   entries as (update hf.audit as entry set bucket = given.bucket from given
-    where entry.kind = 'saga' and entry.name = given.name and entry.item = given.id)
-  update hf.saga set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
+    where entry.kind = 'workflow' and entry.name = given.name and entry.item = given.id)
+  update hf.workflow set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
     token = token + (owner is not null)::int, xid = pg_current_xact_id()
-  from given where saga.name = given.name and saga.id = given.id and saga.${IS_UNASSIGNED}`
+  from given where workflow.name = given.name and workflow.id = given.id and workflow.${IS_UNASSIGNED}`
 
-// It needs its own snapshot, because `ASSIGN_SAGAS` may have waited for a checkpoint that archived steps.
+// It needs its own snapshot, because `ASSIGN_WORKFLOWS` may have waited for a checkpoint that archived steps.
 const ASSIGN_STEPS = `
-  update hf.saga_step as step set bucket = given.bucket
+  update hf.workflow_step as step set bucket = given.bucket
   from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)
   where step.name = given.name and step.id = given.id and step.${IS_UNASSIGNED}`
 
-async function assignSagas({ service, database }: Source, mode: AssignMode): Promise<void> {
-  const names = service.sagas.map(({ name }) => name)
+async function assignWorkflows({ service, database }: Source, mode: AssignMode): Promise<void> {
+  const names = service.workflows.map(({ name }) => name)
   for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await database.query<SagaWithParent>(SELECT_SAGAS, [names, ...after], TIMEOUT)
+    const { rows } = await database.query<WorkflowWithParent>(SELECT_WORKFLOWS, [names, ...after], TIMEOUT)
     const last = rows.at(-1)
     if (last === undefined) return
     // The repair of a restored shard also assigns buckets, and this must not stop it.
     if (mode === 'check') for (const row of rows) await verifyParentBucket(service, row)
-    const buckets = await Promise.all(rows.map((row) => bucketOfSaga(service, row)))
+    const buckets = await Promise.all(rows.map((row) => bucketOfWorkflow(service, row)))
     const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
-    const statements = [ASSIGN_SAGAS, ASSIGN_STEPS].map((text) => ({ text, params }))
+    const statements = [ASSIGN_WORKFLOWS, ASSIGN_STEPS].map((text) => ({ text, params }))
     if (mode === 'assign') await database.transaction(TIMEOUT, (tx) => tx.queryAll(statements))
     after = [last.name, last.id]
   }
 }
 
-async function verifyParentBucket(service: Service, child: SagaWithParent): Promise<void> {
+async function verifyParentBucket(service: Service, child: WorkflowWithParent): Promise<void> {
   const { name, parent } = child
   if (parent === null) return
-  if ((await bucketOfSaga(service, child)) === (await bucketOfSaga(service, parent))) return
+  if ((await bucketOfWorkflow(service, child)) === (await bucketOfWorkflow(service, parent))) return
   throw new HoldfastError('HF_SHARD_MISMATCH', {
-    detail: `service '${service.name}' has a saga '${name}' from before it was sharded, whose shard key differs from that of its parent '${parent.name}'`,
+    detail: `service '${service.name}' has a workflow '${name}' from before it was sharded, whose shard key differs from that of its parent '${parent.name}'`,
     fix: 'Make their shardBy return the same key, or wait until the parent has finished.',
   })
 }
 
-async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
-  const saga = service.sagas.find(({ name }) => name === row.name)
-  assert(saga !== undefined, 'only declared sagas are selected')
+async function bucketOfWorkflow(service: Service, row: WorkflowRow): Promise<number> {
+  const workflow = service.workflows.find(({ name }) => name === row.name)
+  assert(workflow !== undefined, 'only declared workflows are selected')
   const principal = row.principal ?? undefined
   try {
     if (row.status !== 'unmatched') {
-      const { value: state } = await decodeState(saga, row.progress)
-      return evaluate(service, saga.shardBy, { state, principal })
+      const { value: state } = await decodeState(workflow, row.progress)
+      return evaluate(service, workflow.shardBy, { state, principal })
     }
     const subscription = service.subscriptions.find(
       ({ event }) => `${event.contract}.${event.name}` === row.signal?.event,
@@ -188,8 +188,8 @@ async function bucketOfSaga(service: Service, row: SagaRow): Promise<number> {
     const event = await parse(subscription?.event.payload, row.signal?.payload)
     return evaluate(service, subscription?.shardBy, { event, principal })
   } catch (cause) {
-    throw unassignedError(service, `a saga '${row.name}'`, {
-      fix: 'Make its shardBy return a key for the stored state, or wait until the saga is no longer retained.',
+    throw unassignedError(service, `a workflow '${row.name}'`, {
+      fix: 'Make its shardBy return a key for the stored state, or wait until the workflow is no longer retained.',
       cause,
     })
   }
@@ -207,7 +207,7 @@ interface JobRow {
 
 const SELECT_JOBS = `
   select array[name, tenant, id::text] as position, name, version, input::text, context->'principal' as principal,
-    (select bucket from hf.saga where name = parent->>'name' and id = parent->>'id') as "parentBucket",
+    (select bucket from hf.workflow where name = parent->>'name' and id = parent->>'id') as "parentBucket",
     expires_at is not null as "isFinished"
   from hf.job where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3::uuid)
   order by name, tenant, id limit ${PAGE_ROWS}`

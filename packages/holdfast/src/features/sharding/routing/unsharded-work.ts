@@ -36,19 +36,19 @@ const FIND_WRITTEN = `${FIND_USED} and mode not in ('AccessShareLock', 'RowShare
 
 const reject = (): Promise<never> =>
   Promise.reject(
-    new HoldfastError('HF_SAGA_INVALID', {
-      detail: 'the sagas of a sharded service can be used only by a handler that has a shard key',
+    new HoldfastError('HF_WORKFLOW_INVALID', {
+      detail: 'the workflows of a sharded service can be used only by a handler that has a shard key',
     }),
   )
 
-/** Sagas belong to buckets, like the rows of sharded tables. */
-export const SAGAS_WITHOUT_KEY: ServiceHooks = {
+/** Workflows belong to buckets, like the rows of sharded tables. */
+export const WORKFLOWS_WITHOUT_KEY: ServiceHooks = {
   openWriteScope: (_, { track }) => {
     const tracked = (): Promise<never> => track(reject())
-    return { members: { sagas: { get: tracked, list: tracked, start: tracked, cancel: tracked } } }
+    return { members: { workflows: { get: tracked, list: tracked, start: tracked, cancel: tracked } } }
   },
-  openReadScope: () => ({ sagas: { get: reject, list: reject } }),
-  openPrepareScope: () => ({ sagas: { get: reject, list: reject, wait: reject } }),
+  openReadScope: () => ({ workflows: { get: reject, list: reject } }),
+  openPrepareScope: () => ({ workflows: { get: reject, list: reject, wait: reject } }),
 }
 
 /** Wraps the first shard's database. Only transactions can run the application's statements. */

@@ -1,0 +1,135 @@
+/** The workflows in Holdfast. A command starts each one, without a network, because the peers have no network hop either. */
+import { z } from 'zod'
+import {
+  assembleHost,
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  type HandlerExecutor,
+  workflow,
+  service,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import { benchClient, noMigrations, post } from '../method/services.ts'
+import type { Engine, EngineOptions } from './engine.ts'
+
+const Order = z.object({ id: z.string() })
+const Receipt = z.object({ receipt: z.string() })
+
+const provider = contract('provider', {
+  apply: command({ input: Order, output: Receipt, idempotencyKey: 'from-caller' }),
+  undo: compensation('apply'),
+})
+
+const start = command({ input: Order })
+const orders = contract('orders', { local: start, deferred: start, calls: start, sleeping: start })
+
+const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
+
+const common = {
+  state: Order.extend({ receipt: z.string().optional() }),
+  id: ({ id }: { readonly id: string }) => id,
+}
+
+/** The method of `tx` with which a local step writes. */
+type Writes = 'query' | 'defer'
+
+const insert =
+  (step: string, writes: Writes) =>
+  async ({ tx, id }: { readonly tx: HandlerExecutor; readonly id: string }): Promise<void> => {
+    await tx[writes]('insert into effects values ($1, $2)', [id, step])
+  }
+
+const call = {
+  input: ({ id }: { readonly id: string }) => ({ id }),
+  save: ({ output }: { readonly output: z.infer<typeof Receipt> }) => output,
+  compensate: toProvider.undo,
+}
+
+const localWorkflow = (name: string, writes: Writes) =>
+  workflow(orders, noMigrations, {
+    ...common,
+    name,
+    steps: (steps) =>
+      steps
+        .local('a', insert('a', writes))
+        .local('b', insert('b', writes))
+        .local('c', insert('c', writes)),
+  })
+
+const local = localWorkflow('local', 'query')
+const deferred = localWorkflow('deferred', 'defer')
+
+const calls = workflow(orders, noMigrations, {
+  ...common,
+  name: 'calls',
+  steps: (steps) =>
+    steps
+      .call('a', toProvider.apply, call)
+      .call('b', toProvider.apply, call)
+      .call('c', toProvider.apply, call),
+})
+
+const sleeping = workflow(orders, noMigrations, {
+  ...common,
+  name: 'sleeping',
+  timeout: '48h',
+  steps: (steps) => steps.sleep('pause', '24h'),
+})
+
+const ordersService = service(orders, noMigrations, {
+  uses: [toProvider],
+  workflows: [local, deferred, calls, sleeping],
+  handlers: {
+    local: async ({ workflows, input }) => void (await workflows.start(local, input)),
+    deferred: async ({ workflows, input }) => void (await workflows.start(deferred, input)),
+    calls: async ({ workflows, input }) => void (await workflows.start(calls, input)),
+    sleeping: async ({ workflows, input }) => void (await workflows.start(sleeping, input)),
+  },
+})
+
+/** It is only declared. The shared endpoint responds in its place. */
+const providerService = service(provider, noMigrations, {
+  handlers: { apply: () => ({ receipt: '' }), undo: () => {} },
+})
+
+/** Starts the service, and one workflow that sleeps for a day. */
+export async function startHoldfast(options: EngineOptions, writes: Writes): Promise<Engine> {
+  const onCompleted = new Map<string, () => void>()
+  const host = assembleHost({
+    service: ordersService,
+    system: system('bench', {
+      services: [ordersService, providerService],
+      clients: [benchClient(orders)],
+    }),
+    world: nodeWorld(httpNetwork()),
+    connections: connectPostgres({ url: options.databaseUrl, poolSize: options.poolSize }),
+    migrations: [],
+    resolve: () => options.endpointOrigin,
+    onTelemetry(event) {
+      if (event.type === 'workflow' && event.change === 'completed') onCompleted.get(event.id)?.()
+      // Failures distort the measurement, so they must be visible.
+      if (event.type === 'error' || (event.type === 'workflow' && event.change === 'step-failed'))
+        console.error(event)
+    },
+  })
+  await host.start()
+  await post(host, '/orders/sleeping', { id: 'original' })
+  const run = (path: string) => async (id: string) => {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    onCompleted.set(id, resolve)
+    await post(host, path, { id })
+    await promise
+    onCompleted.delete(id)
+  }
+  return {
+    local: run(writes === 'defer' ? '/orders/deferred' : '/orders/local'),
+    calls: run('/orders/calls'),
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * Tests that a call takes effect once, and is undone, when a deploy changes its contract in between.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { z } from 'zod'
+import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  type Workflow,
+  type WorkflowSnapshot,
+  workflow,
+  type Service,
+  service,
+  system,
+} from '../../../packages/holdfast/src/model/index.ts'
+import { header } from '../../../packages/holdfast/src/rpc/index.ts'
+import { getWorkflow, startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import { newTrace, runInContext } from '../../../packages/holdfast/src/telemetry/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type WireResponse,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import { type DatabaseEngine, engines, type FreshDatabase } from '../../support/databases.ts'
+import { ManualNetwork } from '../../support/manual-world.ts'
+import { database, defaults, eventually, log } from './rig.ts'
+
+const principal = z.object({ id: z.string(), tenant: z.string() })
+const shop = contract('shop', {}, { principal })
+const Hold = z.object({ cents: z.int(), memo: z.string().optional() })
+
+interface Variant {
+  readonly hasNoMemo?: boolean
+  readonly hasPrincipal?: boolean
+  readonly key?: (input: { readonly cents: number }) => string
+  readonly isPivot?: boolean
+  /** The workflow waits after its call until a release sets this. */
+  readonly aborts?: boolean
+}
+
+interface Release {
+  readonly buy: Workflow<{ readonly id: string }>
+  readonly services: readonly [Service, Service]
+}
+
+function release({ hasNoMemo, hasPrincipal, key, isPivot, aborts }: Variant): Release {
+  // The workflow's code is shared by both schemas, and the narrower one drops `memo`.
+  const input = hasNoMemo === true ? (Hold.omit({ memo: true }) as unknown as typeof Hold) : Hold
+  const hold =
+    key === undefined
+      ? command({ input, idempotencyKey: 'from-caller' })
+      : command({ input, idempotencyKey: key, idempotencyScope: 'principal' })
+  const operations = { hold, unhold: compensation('hold') }
+  // The handlers do not use the principal, so both variants can share one type.
+  const plain = contract('wallet', operations)
+  const wallet =
+    hasPrincipal === true
+      ? (contract('wallet', operations, { principal }) as unknown as typeof plain)
+      : plain
+  const funds = edge(wallet, { only: 'all', deadline: '20s', ops: { hold: { breaker: false } } })
+  const call = { input: () => ({ cents: 500, memo: 'gift' }) }
+  const buy = workflow(shop, database, {
+    ...defaults,
+    steps: (steps) =>
+      isPivot === true
+        ? steps.pivot('hold', funds.hold, call)
+        : steps
+            .call('hold', funds.hold, { ...call, compensate: funds.unhold })
+            .local('check', async ({ abort }) => {
+              if (aborts === true) return abort('fraud')
+              throw new Error('not decided yet')
+            }),
+  })
+  const callee = service(wallet, database, {
+    handlers: { hold: ({ tx }) => log(tx, 'hold'), unhold: ({ tx }) => log(tx, 'unhold') },
+  })
+  const caller = service(shop, database, { uses: [funds], workflows: [buy], handlers: {} })
+  return { buy, services: [callee, caller] }
+}
+
+/** The two services, whose databases outlive their releases. */
+class Deployment implements AsyncDisposable {
+  losesResponses = false
+  readonly #network = new ManualNetwork()
+  readonly #world = {
+    clock: nodeClock,
+    timers: nodeTimers,
+    random: nodeRandom,
+    network: this.#network,
+  }
+  readonly #pools: readonly [FreshDatabase, FreshDatabase]
+  #hosts: ServiceHost[] = []
+  #buy: Release['buy'] | undefined
+
+  private constructor(pools: readonly [FreshDatabase, FreshDatabase]) {
+    this.#pools = pools
+  }
+
+  static async open(engine: DatabaseEngine, variant: Variant): Promise<Deployment> {
+    const deployment = new Deployment([await engine.fresh(), await engine.fresh()])
+    await deployment.#network.listen({ host: 'wallet', port: 1 }, async (request) => {
+      const { losesResponses } = deployment
+      const response = await deployment.#callee.handle(request)
+      if (losesResponses) throw new Error('the response was lost')
+      return response
+    })
+    await deployment.deploy(variant)
+    return deployment
+  }
+
+  get #callee(): ServiceHost {
+    assert.ok(this.#hosts[0])
+    return this.#hosts[0]
+  }
+
+  get wallet(): ReturnType<typeof openDatabase> {
+    return openDatabase(this.#pools[0], this.#world)
+  }
+
+  async deploy(variant: Variant): Promise<void> {
+    await this.#stop()
+    this.losesResponses = false
+    const { buy, services } = release(variant)
+    this.#buy = buy
+    for (const index of [0, 1] as const) {
+      const pool = this.#pools[index]
+      const host = assembleHost({
+        service: services[index],
+        system: system('store', { services }),
+        world: this.#world,
+        connections: { exclusive: false, acquire: (ms) => pool.acquire(ms), close: async () => {} },
+        migrations: [{ number: 1, name: 'log', sql: 'create table log (n serial, line text)' }],
+        resolve: (target) => `http://${target}:1`,
+        onTelemetry: () => {},
+      })
+      this.#hosts.push(host)
+      await host.start()
+    }
+  }
+
+  /** Starts the workflow for a user, and waits until its call has taken effect. */
+  async start(): Promise<void> {
+    const buy = this.#buy
+    assert.ok(buy)
+    const user = { id: 'ann', tenant: 'acme' }
+    await this.#asUser(user, () => startWorkflow(this.#shop, buy, { id: '1' }))
+    await eventually(async () => (await this.lines()).length > 0)
+  }
+
+  /** Waits until the workflow has recorded the success of its call. */
+  async untilHeld(): Promise<void> {
+    const text = `select from hf.workflow where progress->'steps' @> '[{"path":"hold","status":"done"}]'`
+    await eventually(async () => (await this.#shop.query(text)).rowCount === 1)
+  }
+
+  /** Waits until the workflow has finished or needs an operator. */
+  async ending(): Promise<WorkflowSnapshot<unknown>> {
+    const buy = this.#buy
+    assert.ok(buy)
+    return eventually(async () => {
+      const user = { id: 'ann', tenant: 'acme' }
+      const found = await this.#asUser(user, () => getWorkflow(this.#shop, buy, '1'))
+      const hasEnded = found?.status === 'completed' || found?.status === 'compensated'
+      return (hasEnded || found?.stuckReason?.includes('needs an operator') === true) && found
+    })
+  }
+
+  /** Sends a request with the key `k` to `wallet`, as `shop`. */
+  async send(operation: string, cents: number, headers: object = {}): Promise<WireResponse> {
+    return this.#callee.handle({
+      method: 'POST',
+      path: `/wallet/${operation}`,
+      headers: {
+        'content-type': 'application/json',
+        [header.deadline]: '50000',
+        [header.key]: 'k',
+        ...headers,
+      },
+      caller: 'shop',
+      signal: new AbortController().signal,
+      readBody: () => Buffer.from(JSON.stringify({ cents })),
+    })
+  }
+
+  async lines(): Promise<string[]> {
+    const { rows } = await this.wallet.query<{ line: string }>('select line from log order by n')
+    return rows.map(({ line }) => line)
+  }
+
+  get #shop(): ReturnType<typeof openDatabase> {
+    return openDatabase(this.#pools[1], this.#world)
+  }
+
+  #asUser<T>(user: z.infer<typeof principal>, work: () => T): T {
+    const trace = newTrace(nodeRandom)
+    return runInContext({ trace, deadline: undefined, principal: user, operation: 'test' }, work)
+  }
+
+  async #stop(): Promise<void> {
+    for (const host of this.#hosts.toReversed()) await host.drain()
+    this.#hosts = []
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stop()
+    await Promise.all(this.#pools.map(async (pool) => pool[Symbol.asyncDispose]()))
+  }
+}
+
+const byCents = ({ cents }: { readonly cents: number }): string => String(cents)
+
+for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
+  describe(`${engine.name}: across a deploy`, () => {
+    for (const [change, before, after] of [
+      ['drops an input field', {}, { hasNoMemo: true }],
+      ['adds a principal', {}, { hasPrincipal: true }],
+      ['removes the principal', { hasPrincipal: true }, {}],
+    ] as const) {
+      test(`a call is undone after its contract ${change}`, async () => {
+        await using deployment = await Deployment.open(engine, before)
+        await deployment.start()
+
+        await deployment.deploy({ ...after, aborts: true })
+
+        assert.equal((await deployment.ending()).status, 'compensated')
+        assert.deepEqual(await deployment.lines(), ['hold', 'unhold'])
+      })
+
+      test(`a pivot with a lost response runs once after its contract ${change}`, async () => {
+        await using deployment = await Deployment.open(engine, { ...before, isPivot: true })
+        deployment.losesResponses = true
+        await deployment.start()
+
+        await deployment.deploy({ ...after, isPivot: true })
+
+        assert.equal((await deployment.ending()).status, 'completed')
+        assert.deepEqual(await deployment.lines(), ['hold'])
+      })
+    }
+
+    test('a workflow is stuck if the compensation of a successful call undoes nothing', async () => {
+      await using deployment = await Deployment.open(engine, { key: byCents })
+      await deployment.start()
+      await deployment.untilHeld()
+
+      await deployment.deploy({ key: ({ cents }) => `v2-${cents}`, aborts: true })
+
+      const { status, stuckReason } = await deployment.ending()
+      assert.equal(status, 'compensating')
+      assert.match(stuckReason ?? '', /wallet\.hold succeeded, but its compensation found nothing/)
+    })
+
+    for (const [kind, variant] of [
+      ['derived', { key: byCents }],
+      ['chosen', {}],
+    ] as const) {
+      test(`a release that changes the scope of ${kind} keys must be accepted`, async () => {
+        await using deployment = await Deployment.open(engine, variant)
+        await deployment.send('hold', 5)
+        const next = { ...variant, hasPrincipal: true }
+
+        await assert.rejects(deployment.deploy(next), /scope of retained .* wallet\.hold from/)
+        await deployment.deploy(variant)
+        await assert.rejects(deployment.deploy(next), { code: 'HF_CONFIG_INVALID' })
+
+        await deployment.wallet.query(`delete from hf.idempotency_scope where command = $1`, [
+          'wallet.hold',
+        ])
+        await deployment.deploy(next)
+        await assert.rejects(deployment.deploy(variant), { code: 'HF_CONFIG_INVALID' })
+      })
+    }
+  })
+}
+
+for (const engine of engines) {
+  test(`${engine.name}: a compensation says whether it undid the call, also on a replay`, async () => {
+    await using deployment = await Deployment.open(engine, {})
+    const undo = async (headers?: object): Promise<string | undefined> =>
+      (await deployment.send('unhold', 5, headers)).headers[header.undone]
+    await deployment.send('hold', 5)
+
+    assert.equal((await deployment.send('unhold', 6)).status, 422)
+    // A generated key and a forwarded key never refer to the same call.
+    const generated = { [header.keyGenerated]: 'true' }
+    assert.deepEqual([await undo(generated), await undo(generated)], ['false', 'false'])
+    assert.deepEqual([await undo(), await undo()], ['true', 'true'])
+    assert.deepEqual(await deployment.lines(), ['hold', 'unhold'])
+  })
+}

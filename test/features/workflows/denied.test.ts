@@ -1,0 +1,33 @@
+/**
+ * Tests a workflow whose callee has not been deployed with the edge yet.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { problemReply } from '../../../packages/holdfast/src/rpc/index.ts'
+import { postgres } from '../../support/databases.ts'
+import { database, defaults, rooms, WorkflowRig, trips } from './rig.ts'
+
+const trip = workflow(trips, database, {
+  ...defaults,
+  steps: (steps) => steps.pivot('charge', rooms.charge, { input: ({ id }) => ({ item: id }) }),
+})
+
+test('a denied step is stuck after its first attempt, and is retried until it is allowed', async () => {
+  await using rig = await WorkflowRig.open(postgres, trip)
+  const denial = problemReply(new HoldfastError('HF_CALLER_DENIED', { detail: 'no edge' }))
+  rig.intercept = async () => denial
+
+  await rig.start(trip, { id: 't1' })
+  await rig.until(trip, 't1', ({ stuckReason }) => stuckReason !== undefined)
+  rig.intercept = (_operation, send) => send()
+
+  const { status, stuckReason } = await rig.until(trip, 't1')
+  assert.deepEqual(
+    [status, stuckReason, await rig.lines('hotel')],
+    ['completed', undefined, ['charge t1']],
+  )
+  const first = rig.telemetry.find((each) => each.type === 'workflow' && each.change === 'stuck')
+  assert.match(JSON.stringify(first), /failed once and is being retried: HF_CALLER_DENIED/)
+})

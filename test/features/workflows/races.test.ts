@@ -1,0 +1,365 @@
+/**
+ * Tests the races of a workflow on PostgreSQL. Each test stops one party at the critical point, so that
+ * the order of events does not depend on timing.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import type { Connection } from '../../../packages/holdfast/src/db/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { showWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
+import { postgres } from '../../support/databases.ts'
+import { database, defaults, eventually, Gate, hotel, log, rooms, WorkflowRig, trips } from './rig.ts'
+
+const input = ({ id }: { readonly id: string }) => ({ item: id })
+
+const booking = workflow(trips, database, {
+  ...defaults,
+  steps: (steps) =>
+    steps
+      .call('reserve', rooms.reserve, { input, compensate: rooms.release })
+      .pivot('charge', rooms.charge, { input }),
+})
+
+function waiting(timeout: '1h' | '1ms') {
+  return workflow(trips, database, {
+    ...defaults,
+    steps: (steps) =>
+      steps
+        .waitFor('review', hotel.approved, {
+          id: (event) => event.tripId,
+          save: () => ({ note: 'approved' }),
+          timeout,
+          onTimeout: () => ({ note: 'timed out' }),
+        })
+        .local('record', ({ tx, state }) => log(tx, `${state.note}`)),
+  })
+}
+
+/** Declares a workflow whose second step, which can be the pivot, stops at the gate once. */
+function gated(gate: Gate, kind: 'local' | 'localPivot' = 'local', isLast = true) {
+  return workflow(trips, database, {
+    ...defaults,
+    steps: (steps) => {
+      steps.local('open', ({ tx }) => log(tx, 'open'), { compensate: ({ tx }) => log(tx, 'close') })
+      steps[kind]('ship', ({ tx }) => log(tx, 'ship').then(() => gate.pass()), { timeout: '60s' })
+      if (!isLast) steps.local('bill', ({ tx }) => log(tx, 'bill'))
+    },
+  })
+}
+
+/** Passes each statement, or each pipeline of statements, through `around`. */
+function intercepting(around: <T>(text: string, send: () => Promise<T>) => Promise<T>) {
+  return (connection: Connection): Connection => ({
+    query: (text, params) => around(text, () => connection.query(text, params)),
+    script: (text) => around(text, () => connection.script(text)),
+    release: (options) => connection.release(options),
+  })
+}
+
+const isCheckpoint = (text: string): boolean => text.includes('set (status,')
+
+/** Returns a rig whose only instance stops at the gate before its first checkpoint. */
+async function openStoppingAtCheckpoint(gate: Gate, declared: ReturnType<typeof waiting>) {
+  const rig = await WorkflowRig.openWithoutWorker(postgres)
+  const wrap = intercepting(async (text, send) => {
+    if (isCheckpoint(text)) await gate.pass()
+    return send()
+  })
+  return { rig, instance: await rig.addInstance([declared], { wrap }) }
+}
+
+describe('a stale worker', { concurrency: 4 }, () => {
+  test('a call that a stale worker sends after the compensation has no effect', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    using call = rig.hold('reserve')
+    await rig.start(booking, { id: 't1' })
+    await call.reached
+    await rig.cancel(booking, 't1')
+    await rig.expireClaims()
+    await rig.addInstance([booking])
+    assert.equal((await rig.until(booking, 't1')).status, 'compensated')
+
+    call.open()
+    await rig.firstInstance.drain()
+
+    assert.deepEqual(await rig.lines('hotel'), [])
+    assert.equal(rig.count('claim-lost'), 1)
+  })
+
+  test('a stale worker that learns of a success does not send the next call', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    using response = new Gate()
+    rig.intercept = async (_operation, send) => {
+      const result = await send()
+      await response.pass()
+      return result
+    }
+    using release = rig.hold('release')
+    await rig.start(booking, { id: 't1' })
+    await response.reached
+    await rig.cancel(booking, 't1')
+    await rig.expireClaims()
+    await release.reached
+
+    response.open()
+    await eventually(() => rig.count('claim-lost') === 1)
+    release.open()
+
+    assert.equal((await rig.until(booking, 't1')).status, 'compensated')
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
+  })
+
+  test('R2: a stale worker cannot commit a local step after the workflow was compensated', async () => {
+    const gate = new Gate()
+    const declared = workflow(trips, database, {
+      ...defaults,
+      steps: (steps) =>
+        steps.local(
+          'ship',
+          async ({ tx, abort }) => {
+            if (rig.count('step-started') > 1) return abort('gaveUp')
+            await log(tx, 'ship')
+            return gate.pass()
+          },
+          { timeout: '60s' },
+        ),
+    })
+    await using rig: WorkflowRig = await WorkflowRig.open(postgres, declared)
+    using _ = gate
+    await rig.start(declared, { id: 't1' })
+    await gate.reached
+    await rig.expireClaims()
+    await rig.addInstance([declared])
+    await rig.until(declared, 't1')
+
+    gate.open()
+    await rig.firstInstance.drain()
+
+    assert.deepEqual(await rig.lines('trips'), [])
+    assert.equal((await rig.until(declared, 't1')).status, 'compensated')
+  })
+
+  test('a local step that hangs is run by another worker, and commits once', async () => {
+    const gate = new Gate()
+    const declared = gated(gate)
+    await using rig = await WorkflowRig.open(postgres, declared)
+    using _ = gate
+    await rig.start(declared, { id: 't1' })
+    await gate.reached
+    await rig.expireClaims()
+    assert.equal((await rig.until(declared, 't1')).status, 'completed')
+
+    gate.open()
+    await rig.firstInstance.drain()
+
+    assert.deepEqual(await rig.lines('trips'), ['open', 'ship'])
+  })
+})
+
+describe('an event', { concurrency: 4 }, () => {
+  test('R3: an event that arrives while the workflow is being suspended wakes it', async () => {
+    const gate = new Gate()
+    const declared = waiting('1h')
+    const opened = await openStoppingAtCheckpoint(gate, declared)
+    await using rig = opened.rig
+    using _ = gate
+    await rig.start(declared, { id: 't1' }, opened.instance)
+    await gate.reached
+    assert.equal(await rig.deliver('approved', 't1', opened.instance), 204)
+    gate.open()
+
+    assert.equal((await rig.until(declared, 't1')).state.note, 'approved')
+  })
+
+  test('R3: an event that commits before the timeout is saved wins', async () => {
+    const gate = new Gate()
+    const declared = waiting('1ms')
+    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    using _ = gate
+    let checkpoints = 0
+    const wrap = intercepting(async (text, send) => {
+      if (isCheckpoint(text) && (checkpoints += 1) === 2) await gate.pass()
+      return send()
+    })
+    const instance = await rig.addInstance([declared], { wrap })
+    await rig.start(declared, { id: 't1' }, instance)
+    await gate.reached
+    await rig.deliver('approved', 't1', instance)
+    gate.open()
+    await rig.until(declared, 't1')
+
+    assert.deepEqual(await rig.lines('trips'), ['approved'])
+  })
+
+  test('an event after the timeout changes nothing, and is kept and reported', async () => {
+    const declared = waiting('1ms')
+    await using rig = await WorkflowRig.open(postgres, declared)
+    await rig.start(declared, { id: 't1' })
+    await rig.until(declared, 't1')
+
+    assert.equal(await rig.deliver('approved', 't1'), 204)
+
+    const { status, unconsumedEvents } = await showWorkflow(rig.trips, 'trip', 't1')
+    assert.deepEqual([status, unconsumedEvents], ['completed', 1])
+    assert.deepEqual([await rig.lines('trips'), rig.count('signal-unmatched')], [['timed out'], 1])
+  })
+
+  test('C2: an event that arrives during the transaction that starts the workflow reaches it', async () => {
+    const declared = waiting('1h')
+    await using rig = await WorkflowRig.open(postgres, declared)
+    const blocked = `select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()`
+    using commit = new Gate()
+    const started = rig.handle({
+      run: ({ workflows }) => workflows.start(declared, { id: 't1' }).then(() => commit.pass()),
+    })
+    await commit.reached
+    let hasResponded = false
+    const delivery = rig.deliver('approved', 't1').finally(() => (hasResponded = true))
+    await eventually(async () => hasResponded || (await rig.trips.query(blocked)).rowCount > 0)
+    commit.open()
+    await started
+    // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.
+    if ((await delivery) !== 204) await rig.deliver('approved', 't1')
+
+    assert.equal((await rig.until(declared, 't1')).state.note, 'approved')
+  })
+
+  test('events for a workflow that never starts are bounded', async () => {
+    await using rig = await WorkflowRig.open(postgres, waiting('1h'))
+    for (let count = 0; count < 101; count += 1)
+      assert.equal(await rig.deliver('approved', 'x'), 204)
+
+    const { status, unconsumedEvents, droppedEvents } = await showWorkflow(rig.trips, 'trip', 'x')
+    assert.deepEqual([status, unconsumedEvents, droppedEvents], ['unmatched', 100, 1])
+    assert.equal(rig.count('signal-dropped'), 1)
+  })
+})
+
+describe('the pivot', { concurrency: 4 }, () => {
+  test('a cancellation that arrives before the pivot is recorded prevents it', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    using call = rig.hold('reserve')
+    await rig.start(booking, { id: 't1' })
+    await call.reached
+    assert.equal(await rig.cancel(booking, 't1'), 'canceled')
+    call.open()
+
+    assert.equal((await rig.until(booking, 't1')).failure?.reason, 'canceled')
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
+  })
+
+  test('a cancellation during a local pivot rolls the pivot back', async () => {
+    const gate = new Gate()
+    const declared = gated(gate, 'localPivot')
+    await using rig = await WorkflowRig.open(postgres, declared)
+    using _ = gate
+    await rig.start(declared, { id: 't1' })
+    await gate.reached
+    assert.equal(await rig.cancel(declared, 't1'), 'canceled')
+    gate.open()
+    await rig.until(declared, 't1')
+
+    assert.deepEqual(await rig.lines('trips'), ['open', 'close'])
+  })
+
+  test('an interrupted pivot is repeated, despite a cancellation and the timeout', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    using call = rig.hold('charge')
+    await rig.start(booking, { id: 't1' })
+    await call.reached
+    assert.equal(await rig.cancel(booking, 't1'), 'pending')
+    await rig.expireClaims()
+    // The start time is part of each key, so the test shortens the timeout instead of moving it.
+    const drained = rig.firstInstance.drain()
+    const next = await rig.addInstance([{ ...booking, timeoutMs: 1 }])
+    assert.equal((await rig.until(booking, 't1')).status, 'completed')
+    call.open()
+    await drained
+
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
+    await next.drain()
+  })
+})
+
+describe('U3: a local step', { concurrency: 4 }, () => {
+  for (const [kind, isLast, rival, expected] of [
+    ['local', true, 'timeout', ['open', 'ship']],
+    ['local', false, 'timeout', ['open', 'close']],
+    ['local', true, 'canceled', ['open', 'close']],
+    ['local', false, 'canceled', ['open', 'close']],
+    ['localPivot', true, 'timeout', ['open', 'ship']],
+    ['localPivot', false, 'timeout', ['open', 'ship', 'bill']],
+    ['localPivot', false, 'canceled', ['open', 'close']],
+  ] as const) {
+    const commits = expected[1] === 'ship'
+    test(`${rival} during a ${kind} step that is ${isLast ? '' : 'not '}the last ${commits ? 'lets it commit' : 'rolls it back'}`, async () => {
+      const gate = new Gate()
+      const declared = { ...gated(gate, kind, isLast), timeoutMs: 30_000 }
+      let skippedMs = 0
+      const clock = { ...nodeClock, monotonicMs: () => nodeClock.monotonicMs() + skippedMs }
+      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      using _ = gate
+      const instance = await rig.addInstance([declared], { world: { clock } })
+      await rig.start(declared, { id: 't1' }, instance)
+      await gate.reached
+      if (rival === 'timeout') skippedMs = declared.timeoutMs + 1
+      else assert.equal(await rig.cancel(declared, 't1', instance), 'canceled')
+      gate.open()
+
+      const { failure } = await rig.until(declared, 't1')
+      assert.deepEqual(
+        [await rig.lines('trips'), failure?.reason],
+        [expected, commits ? undefined : rival],
+      )
+    })
+  }
+})
+
+describe('a failing database or clock', { concurrency: 4 }, () => {
+  for (const isApplied of [true, false]) {
+    test(`U2: a local step commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
+      const gate = new Gate()
+      gate.open()
+      const declared = gated(gate)
+      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      let phase = 'waiting'
+      const wrap = intercepting(async (text, send) => {
+        if (phase === 'waiting' && text.includes('assert_workflow_saved(exists')) phase = 'saving'
+        if (phase !== 'saving' || !/^commit/i.test(text)) return send()
+        phase = 'lost'
+        if (isApplied) await send()
+        throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the connection was lost' })
+      })
+      await rig.start(declared, { id: 't1' }, await rig.addInstance([declared], { wrap }))
+      await eventually(() =>
+        rig.telemetry.some((each) => each.type === 'error' && each.code === 'HF_DB_COMMIT_UNKNOWN'),
+      )
+      await rig.expireClaims()
+      await rig.until(declared, 't1')
+
+      assert.deepEqual(await rig.lines('trips'), ['open', 'ship'])
+    })
+  }
+
+  test("R1: timers follow the database's clock, even if the worker's is a day off", async () => {
+    const declared = waiting('1h')
+    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    for (const [id, skewMs] of [
+      ['behind', -86_400_000],
+      ['ahead', 86_400_000],
+    ] as const) {
+      const wallMs = (): number => nodeClock.wallMs() + skewMs
+      const clock = { monotonicMs: () => nodeClock.monotonicMs(), wallMs }
+      const instance = await rig.addInstance([declared], { world: { clock } })
+      await rig.start(declared, { id }, instance)
+      await eventually(async () => (await showWorkflow(rig.trips, 'trip', id)).progress?.steps[0])
+      await instance.drain()
+
+      const { progress, startedAtMs } = await showWorkflow(rig.trips, 'trip', id)
+      const dueInMs = (progress?.steps[0]?.dueAtMs ?? 0) - startedAtMs
+      assert.ok(dueInMs >= 3_600_000 && dueInMs < 7_200_000, `due in ${dueInMs} ms`)
+    }
+  })
+})

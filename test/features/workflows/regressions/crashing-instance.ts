@@ -1,0 +1,37 @@
+/**
+ * The process that `workflow-crash-loop-never-counted.test.ts` restarts. It starts seven workflows, and is
+ * killed whenever it plans the one with the ID `poison`.
+ */
+import { httpNetwork, nodeWorld, startWorkflow } from 'holdfast/node'
+import { workflow, service, system } from 'holdfast'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { database, defaults, trips } from '../rig.ts'
+
+const [url = ''] = process.argv.slice(2)
+
+const declared = workflow(trips, database, {
+  ...defaults,
+  steps: (steps) =>
+    steps.local('work', () => {}, {
+      if: ({ id }) => id !== 'poison' || process.kill(process.pid, 'SIGKILL'),
+    }),
+})
+const instance = service(trips, database, { workflows: [declared], handlers: { run: () => {} } })
+const world = nodeWorld(httpNetwork())
+const connections = connectPostgres({ url })
+
+await openDatabase(connections, world).transaction({ timeoutMs: 50_000 }, async (tx) => {
+  for (const id of ['a', 'b', 'c', 'poison', 'x', 'y', 'z']) await startWorkflow(tx, declared, { id })
+})
+await assembleHost({
+  service: instance,
+  system: system('travel', { services: [instance] }),
+  world,
+  connections,
+  migrations: [],
+  resolve: () => [],
+  onTelemetry: () => {},
+}).start()
+process.on('disconnect', () => process.exit())

@@ -1,0 +1,50 @@
+/**
+ * A workflow that killed its process was never reported, and stopped the workflows that were claimed with it.
+ */
+import assert from 'node:assert/strict'
+import { fork } from 'node:child_process'
+import { test } from 'node:test'
+import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
+import { postgres } from '../../../support/databases.ts'
+import { database, defaults, eventually, WorkflowRig, trips } from '../rig.ts'
+
+const declared = workflow(trips, database, { ...defaults, steps: (steps) => steps.sleep('s', '1h') })
+
+test('a workflow is parked after its sixth crash, and can be canceled', async () => {
+  await using rig = await WorkflowRig.open(postgres, declared)
+  await rig.start(declared, { id: 't1' })
+  await rig.untilWaiting('t1', 's')
+  await rig.trips.query(`update hf.workflow set crashes = 5, owner = 'dead/1', wake_at = now()`)
+  const { stuckReason } = await rig.until(declared, 't1', (found) => !!found.stuckReason)
+  assert.match(stuckReason ?? '', /6 times .* needs an operator/)
+  await rig.cancel(declared, 't1')
+
+  assert.equal((await rig.until(declared, 't1')).status, 'compensated')
+})
+
+test('a workflow that kills its process is parked, and those that were claimed with it complete', async (t) => {
+  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  const read = async (): Promise<string[]> => {
+    const { rows } = await rig.trips.query<{ line: string }>(
+      `select id || ' ' || coalesce(substring(stuck_reason from 'needs an operator'), status) as line
+       from hf.workflow order by id`,
+    )
+    return rows.map(({ line }) => line)
+  }
+  const isSettled = async (): Promise<boolean> =>
+    (await read()).filter((line) => !line.endsWith('running')).length === 7
+
+  let crashes = 0
+  for (; crashes < 8; crashes += 1) {
+    const child = fork(new URL('./crashing-instance.ts', import.meta.url), [rig.url ?? ''], {
+      execArgv: ['--conditions=holdfast-src'],
+    })
+    t.after(() => child.kill('SIGKILL'))
+    await eventually(async () => child.signalCode !== null || isSettled())
+    if (child.signalCode === null) break
+    await rig.expireClaims()
+  }
+
+  const others = (await read()).filter((line) => !line.endsWith('completed'))
+  assert.deepEqual([crashes, others], [6, ['poison needs an operator']])
+})

@@ -1,0 +1,43 @@
+/**
+ * An ID could not start again until the next purge.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { getWorkflow } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
+import { postgres } from '../../../support/databases.ts'
+import { database, defaults, hotel, WorkflowRig, trips } from '../rig.ts'
+
+const declared = workflow(trips, database, {
+  ...defaults,
+  steps: (steps) => steps.waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+})
+
+/** Completes the workflow `t1`, and ends its retention before any purge. */
+async function expire(rig: WorkflowRig): Promise<void> {
+  await rig.start(declared, { id: 't1', note: 'first' })
+  await rig.deliver('approved', 't1')
+  await rig.until(declared, 't1')
+  await rig.trips.query('update hf.workflow set expires_at = now()')
+}
+
+test('an ID is unknown and starts again when its retention ends', async () => {
+  await using rig = await WorkflowRig.open(postgres, declared)
+  await expire(rig)
+  const found = [await getWorkflow(rig.trips, declared, 't1'), await rig.cancel(declared, 't1')]
+
+  await rig.insert(declared, { id: 't1', note: 'second' })
+
+  assert.deepEqual(found, [undefined, 'not-found'])
+  assert.equal((await getWorkflow(rig.trips, declared, 't1'))?.state.note, 'second')
+})
+
+test('an event after the retention is kept for the next workflow with that ID', async () => {
+  await using rig = await WorkflowRig.open(postgres, declared)
+  await expire(rig)
+
+  await rig.deliver('approved', 't1')
+  await rig.start(declared, { id: 't1', note: 'second' })
+
+  assert.equal((await rig.until(declared, 't1')).state.note, 'second')
+})

@@ -1,0 +1,11 @@
+/**
+ * A release of `trips` that declares no workflows, and so is refused while the rig's are unfinished.
+ */
+import { contract, service, sql, system, type System } from 'holdfast'
+
+const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
+
+/** The system that the `holdfast workflows` commands load. */
+export const travel: System = system('travel', {
+  services: [service(contract('trips', {}), database, { handlers: {} })],
+})

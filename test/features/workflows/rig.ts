@@ -1,0 +1,415 @@
+/**
+ * Two real services for workflow tests: `trips` runs the workflows under test, and `hotel` is their callee.
+ *
+ * They run in real time on real databases, over an in-memory network that a test can intercept.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as delay } from 'node:timers/promises'
+import { z } from 'zod'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import {
+  type Connection,
+  type ConnectionPool,
+  type Database,
+  migrate,
+  openDatabase,
+} from '../../../packages/holdfast/src/db/index.ts'
+import {
+  command,
+  compensation,
+  contract,
+  type DatabaseDeclaration,
+  edge,
+  event,
+  query,
+  type Workflow,
+  type WorkflowSnapshot,
+  type WorkflowWaiter,
+  type WorkflowWriter,
+  type Service,
+  service,
+  sql,
+  type SqlExecutor,
+  system,
+  withPrepare,
+} from '../../../packages/holdfast/src/model/index.ts'
+import {
+  EVENT_MEDIA_TYPE,
+  writeEnvelope,
+} from '../../../packages/holdfast/src/events/envelope/envelope.ts'
+import { EVENTS_PATH } from '../../../packages/holdfast/src/rpc/index.ts'
+import { header } from '../../../packages/holdfast/src/rpc/protocol/headers.ts'
+import { getWorkflow, startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import {
+  formatTraceparent,
+  newTrace,
+  type TelemetryEvent,
+} from '../../../packages/holdfast/src/telemetry/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type WireResponse,
+  type World,
+} from '../../../packages/holdfast/src/base/world/index.ts'
+import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
+import { ManualNetwork } from '../../support/manual-world.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
+
+const Item = z.object({ item: z.string(), at: z.date().optional() })
+const Decision = z.object({ tripId: z.string(), by: z.string() })
+const keyed = { input: Item, idempotencyKey: 'from-caller', refuses: { full: Item } } as const
+
+/** An item whose name starts with `full` is refused. */
+export const hotel = contract('hotel', {
+  reserve: command({ ...keyed, output: z.object({ room: z.string() }) }),
+  release: compensation('reserve'),
+  charge: command({ ...keyed, output: z.object({ receipt: z.string() }) }),
+  refund: command(keyed),
+  confirm: command(keyed),
+  count: query({ input: z.object({}), output: z.number() }),
+  approved: event({ payload: Decision }),
+  rejected: event({ payload: Decision }),
+})
+
+/** `run` executes a function that the test has registered with the rig. */
+export const trips = contract('trips', {
+  run: command({ input: z.object({ work: z.int() }), refuses: { no: z.object({}) } }),
+})
+
+export const database = sql({ migrations: new URL('./', import.meta.url) })
+
+/** Each attempt of a step is exactly one request. */
+export const rooms = edge(hotel, {
+  only: 'all',
+  preset: 'no-retry',
+  deadline: '20s',
+  ops: {
+    reserve: { breaker: false },
+    release: { breaker: false },
+    charge: { breaker: false },
+    refund: { breaker: false },
+    confirm: { breaker: false },
+  },
+})
+
+/** Options that most workflows in the tests share. */
+export const defaults = {
+  name: 'trip',
+  state: z.object({ id: z.string(), note: z.string().optional(), n: z.number().default(0) }),
+  id: ({ id }: { readonly id: string }) => id,
+  retry: { maxDelay: '10ms' },
+} as const
+
+/** Appends a line to the `log` table that both services have. */
+export async function log(tx: SqlExecutor, line: string): Promise<void> {
+  await tx.query('insert into log (line) values ($1)', [line])
+}
+
+const hotelService = service(hotel, database, {
+  handlers: {
+    reserve: async ({ tx, input, refuse }) => {
+      await log(tx, `reserve ${input.item}`)
+      return isFull(input) ? refuse.full(input) : { room: `room of ${input.item}` }
+    },
+    release: ({ tx, input }) => log(tx, `release ${input.item}`),
+    charge: async ({ tx, input, refuse }) => {
+      await log(tx, `charge ${input.item}`)
+      return isFull(input) ? refuse.full(input) : { receipt: `receipt of ${input.item}` }
+    },
+    refund: async ({ tx, input, refuse }) =>
+      isFull(input) ? refuse.full(input) : log(tx, `refund ${input.item}`),
+    confirm: async ({ tx, input, refuse }) =>
+      isFull(input) ? refuse.full(input) : log(tx, `confirm ${input.item}`),
+    count: async ({ tx }) => (await tx.query('select 1 from log')).rowCount,
+  },
+})
+
+/** The caller of `trips.run`. It is declared, but never started. */
+const gateway = service(contract('gateway', {}), database, {
+  uses: [edge(trips, { only: 'all', preset: 'no-retry', deadline: '20s' })],
+  handlers: {},
+})
+
+function isFull({ item }: { readonly item: string }): boolean {
+  return item.startsWith('full')
+}
+
+const MIGRATIONS = [{ number: 1, name: 'log', sql: 'create table log (n serial, line text)' }]
+
+/** Handles one request to `hotel`. `send` delivers it, and can be called late or not at all. */
+export type Interceptor = (
+  operation: string,
+  send: () => Promise<WireResponse>,
+) => Promise<WireResponse>
+
+/** A handler of `trips`. If `run` returns `'refuse'`, the command ends with a business error. */
+export interface Work {
+  readonly prepare?: (workflows: WorkflowWaiter) => Promise<unknown>
+  readonly run?: (context: { readonly tx: unknown; readonly workflows: WorkflowWriter }) => unknown
+}
+
+/** How an instance of `trips` differs from the default. */
+export interface InstanceOptions {
+  readonly world?: Partial<World>
+  readonly db?: DatabaseDeclaration
+  /** Replaces the large pool that the instances share. */
+  readonly pool?: ConnectionPool
+  readonly wrap?: (connection: Connection) => Connection
+}
+
+/** The running services. Disposing of it stops them. */
+export class WorkflowRig implements AsyncDisposable {
+  readonly telemetry: TelemetryEvent[] = []
+  readonly trips: Database
+  readonly hotel: Database
+  /** The address of the database of `trips`, unless it is embedded. */
+  readonly url: string | undefined
+  onTelemetry: (event: TelemetryEvent) => void = () => {}
+  intercept: Interceptor = (_operation, send) => send()
+  readonly #network = new ManualNetwork()
+  readonly #world: World
+  readonly #pools: readonly [FreshDatabase, FreshDatabase]
+  readonly #hosts: ServiceHost[] = []
+  readonly #works: Work[] = []
+  #deliveries = 0
+
+  private constructor(pools: readonly [FreshDatabase, FreshDatabase]) {
+    this.#world = {
+      clock: nodeClock,
+      timers: nodeTimers,
+      random: nodeRandom,
+      network: this.#network,
+    }
+    this.#pools = pools
+    this.url = pools[0].url
+    this.trips = openDatabase(pools[0], this.#world)
+    this.hotel = openDatabase(pools[1], this.#world)
+  }
+
+  /** Starts `hotel`, and one instance of `trips` with these workflows. */
+  static async open(engine: DatabaseEngine, ...workflows: readonly Workflow[]): Promise<WorkflowRig> {
+    const rig = new WorkflowRig([await engine.fresh(), await engine.fresh()])
+    const caller = service(trips, database, { uses: [rooms], handlers: { run: () => {} } })
+    const host = await rig.#start(hotelService, [caller, hotelService], rig.#pools[1])
+    await rig.#network.listen({ host: 'hotel', port: 1 }, async (request) =>
+      rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
+    )
+    await rig.addInstance(workflows)
+    return rig
+  }
+
+  /** Like `open`, but the workflows' tables exist although no instance runs workflows yet. */
+  static async openWithoutWorker(engine: DatabaseEngine): Promise<WorkflowRig> {
+    const rig = await WorkflowRig.open(engine)
+    await migrate(rig.trips, MIGRATIONS, ALL_FEATURES)
+    return rig
+  }
+
+  /** The instance of `trips` that started first. */
+  get firstInstance(): ServiceHost {
+    assert.ok(this.#hosts[1])
+    return this.#hosts[1]
+  }
+
+  /** Starts another instance of `trips`, which can be another release or have another clock. */
+  async addInstance(workflows: readonly Workflow[], options: InstanceOptions = {}): Promise<ServiceHost> {
+    const declared = service(trips, options.db ?? database, {
+      uses: [rooms],
+      workflows,
+      handlers: {
+        run: withPrepare(
+          async (context) => void (await this.#works[context.input.work]?.prepare?.(context.workflows)),
+          async (context) => {
+            const result = await this.#works[context.input.work]?.run?.(context)
+            return result === 'refuse' ? context.refuse.no({}) : undefined
+          },
+        ),
+      },
+    })
+    const pool = options.pool ?? this.#pools[0]
+    return this.#start(declared, [declared, hotelService, gateway], pool, options)
+  }
+
+  async #start(
+    declared: Service,
+    services: readonly Service[],
+    pool: ConnectionPool,
+    { world, wrap = (connection) => connection }: InstanceOptions = {},
+  ): Promise<ServiceHost> {
+    const acquire = async (ms: number): Promise<Connection> => wrap(await pool.acquire(ms))
+    const host = assembleHost({
+      service: declared,
+      system: system('travel', { services }),
+      world: { ...this.#world, ...world },
+      // Several instances share the pool, so none of them owns it.
+      connections: { exclusive: false, acquire, close: async () => {} },
+      migrations: MIGRATIONS,
+      resolve: (target) => `http://${target}:1`,
+      onTelemetry: (each) => {
+        this.telemetry.push(each)
+        this.onTelemetry(each)
+      },
+    })
+    await host.start()
+    this.#hosts.push(host)
+    return host
+  }
+
+  /** Runs a handler in an instance of `trips`, and returns the response's status. */
+  async handle(work: Work, to = this.firstInstance): Promise<number> {
+    const body = Buffer.from(JSON.stringify({ work: this.#works.push(work) - 1 }))
+    const { status } = await to.handle({
+      method: 'POST',
+      path: '/trips/run',
+      headers: { 'content-type': 'application/json', [header.deadline]: '50000' },
+      caller: 'gateway',
+      signal: new AbortController().signal,
+      readBody: () => body,
+    })
+    return status
+  }
+
+  /** Starts a workflow from a handler, which wakes the instance's worker at once. */
+  async start<Input>(workflow: Workflow<Input>, state: NoInfer<Input>, to?: ServiceHost): Promise<void> {
+    const status = await this.handle({ run: ({ workflows }) => workflows.start(workflow, state) }, to)
+    assert.ok(status < 300, `starting the workflow returned status ${status}`)
+  }
+
+  /** Starts workflows outside of any instance. An instance finds them at its next poll. */
+  async insert<Input>(workflow: Workflow<Input>, ...states: readonly NoInfer<Input>[]): Promise<void> {
+    await this.trips.transaction({ timeoutMs: 50_000 }, async (tx) => {
+      for (const state of states) await startWorkflow(tx, workflow, state)
+    })
+  }
+
+  /** Cancels a workflow from a handler. */
+  async cancel(workflow: Workflow, id: string, to?: ServiceHost): Promise<string | undefined> {
+    let result: string | undefined
+    await this.handle({ run: async ({ workflows }) => (result = await workflows.cancel(workflow, id)) }, to)
+    return result
+  }
+
+  /** Lets every claim expire, as if its worker had been paused for longer than the claim lasts. */
+  async expireClaims(): Promise<void> {
+    await this.trips.query('update hf.workflow set wake_at = now() where owner is not null')
+  }
+
+  /** Holds the next request for an operation, before it is delivered, until the gate is opened. */
+  hold(operation: string): Gate {
+    const gate = new Gate()
+    const next = this.intercept
+    this.intercept = async (each, send) => {
+      if (each === operation) await gate.pass()
+      return next(each, send)
+    }
+    return gate
+  }
+
+  /** Waits until a workflow has been released at a step. */
+  async untilWaiting(id: string, step: string): Promise<void> {
+    const text = `select from hf.workflow where id = $1 and owner is null and progress->'steps' @> $2::text::jsonb`
+    const record = JSON.stringify([{ path: step, status: 'running' }])
+    await eventually(async () => (await this.trips.query(text, [id, record])).rowCount === 1)
+  }
+
+  /** Counts the workflow telemetry events of one kind. */
+  count(change: string): number {
+    return this.telemetry.filter((each) => each.type === 'workflow' && each.change === change).length
+  }
+
+  /** Delivers an event of `hotel` to an instance of `trips`, and returns the response's status. */
+  async deliver(
+    name: 'approved' | 'rejected',
+    tripId: string,
+    to = this.firstInstance,
+  ): Promise<number> {
+    this.#deliveries += 1
+    const body = writeEnvelope(
+      {
+        edge: 'hotel>trips',
+        id: `e${this.#deliveries}`,
+        event: `hotel.${name}`,
+        key: '',
+        payload: { tripId, by: name },
+        attempt: 1,
+        time: new Date().toISOString(),
+        traceparent: formatTraceparent(newTrace(nodeRandom)),
+      },
+      'hotel',
+    )
+    const { status } = await to.handle({
+      method: 'POST',
+      path: EVENTS_PATH,
+      headers: { 'content-type': EVENT_MEDIA_TYPE },
+      caller: 'hotel',
+      signal: new AbortController().signal,
+      readBody: () => body,
+    })
+    return status
+  }
+
+  /** Waits until the workflow has finished, or until `isDone` accepts it. */
+  async until<State>(
+    workflow: Workflow<never, State>,
+    id: string,
+    isDone: (found: WorkflowSnapshot<State>) => boolean = ({ status }) =>
+      status === 'completed' || status === 'compensated',
+  ): Promise<WorkflowSnapshot<State>> {
+    return eventually(async () => {
+      const found = await getWorkflow(this.trips, workflow, id)
+      return found !== undefined && isDone(found) ? found : undefined
+    })
+  }
+
+  /** Returns the `log` table of a service. */
+  async lines(name: 'trips' | 'hotel'): Promise<string[]> {
+    const { rows } = await this[name].query<{ line: string }>('select line from log order by n')
+    return rows.map(({ line }) => line)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#hosts.map((host) => host.drain()))
+    await Promise.all(this.#pools.map(async (pool) => pool[Symbol.asyncDispose]()))
+  }
+}
+
+/** Stops the first caller of `pass` until the test opens it. Disposing of it opens it. */
+export class Gate implements Disposable {
+  readonly #reached = Promise.withResolvers<void>()
+  readonly #opened = Promise.withResolvers<void>()
+  #isUsed = false
+
+  /** Resolves when a caller has been stopped. */
+  get reached(): Promise<void> {
+    return this.#reached.promise
+  }
+
+  async pass(): Promise<void> {
+    if (this.#isUsed) return
+    this.#isUsed = true
+    this.#reached.resolve()
+    await this.#opened.promise
+  }
+
+  open(): void {
+    this.#opened.resolve()
+  }
+
+  [Symbol.dispose](): void {
+    this.open()
+  }
+}
+
+/** Polls until `find` returns something other than `undefined` or false, for at least 30 seconds. */
+export async function eventually<T>(
+  find: () => Promise<T | undefined | false> | T | undefined | false,
+): Promise<T> {
+  for (let polls = 0; polls < 1_500; polls += 1) {
+    const found = await find()
+    if (found !== undefined && found !== false) return found
+    await delay(20)
+  }
+  return assert.fail('the condition did not hold within 30 seconds')
+}
