@@ -219,7 +219,8 @@ export const targets: readonly Target[] = [
     bound: { atLeast: 1 },
   },
   {
-    description: 'Workflows of local steps per second with a million sleeping workflows, relative to none',
+    description:
+      'Workflows of local steps per second with a million sleeping workflows, relative to none',
     benchmark: 'workflows',
     metric: 'localRate',
     subject: 'holdfast, a million sleeping',
@@ -227,7 +228,8 @@ export const targets: readonly Target[] = [
     bound: { atLeast: 0.8 },
   },
   {
-    description: 'Workflows of calls per second with a million sleeping workflows, relative to none',
+    description:
+      'Workflows of calls per second with a million sleeping workflows, relative to none',
     benchmark: 'workflows',
     metric: 'callsRate',
     subject: 'holdfast, a million sleeping',
@@ -243,7 +245,8 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1.05 },
   },
   {
-    description: 'Workflows per second after 100,000 under an old snapshot, relative to no snapshot',
+    description:
+      'Workflows per second after 100,000 under an old snapshot, relative to no snapshot',
     benchmark: 'old-snapshot',
     metric: 'workflowRate',
     subject: 'holdfast',

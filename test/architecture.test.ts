@@ -83,7 +83,9 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       runtime('features/workflows/a.ts', "import { FEATURES } from '../index.ts'"),
       runtime('features/a.ts'),
     ],
-    accepts: [runtime('features/sharding/moves/a.ts', "import { x } from '../../workflows/index.ts'")],
+    accepts: [
+      runtime('features/sharding/moves/a.ts', "import { x } from '../../workflows/index.ts'"),
+    ],
   },
   'imports inside the simulator follow its layers': {
     rule: imports.subfoldersFollowLayers(`${DEV}/sim`, layers),

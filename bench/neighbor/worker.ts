@@ -2,7 +2,17 @@
 import { randomUUID } from 'node:crypto'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { apiKey, command, contract, event, workflow, service, sql, subscribe, system } from 'holdfast'
+import {
+  apiKey,
+  command,
+  contract,
+  event,
+  workflow,
+  service,
+  sql,
+  subscribe,
+  system,
+} from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { serve as serveCommands } from '../method/child.ts'

@@ -96,7 +96,9 @@ function subject(
       const processes = { worker, endpoint, client, servers }
       for (const workload of WORKLOADS) {
         const rates = await warmUp(() => measure(processes, workload, WARM_UP_BURST_MS))
-        console.error(`  warm-up ${LABELS[workload]}: ${rates.map(Math.round).join(', ')} workflows/s`)
+        console.error(
+          `  warm-up ${LABELS[workload]}: ${rates.map(Math.round).join(', ')} workflows/s`,
+        )
       }
       if (sleeping > 0) await addSleepingWorkflows(client, sleeping)
       return async () => {

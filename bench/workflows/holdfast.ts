@@ -11,7 +11,6 @@ import {
   compensation,
   contract,
   edge,
-  type HandlerExecutor,
   workflow,
   service,
   system,
@@ -33,34 +32,23 @@ const orders = contract('orders', { local: start, deferred: start, calls: start,
 const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
 
 const common = {
-  state: Order.extend({ receipt: z.string().optional() }),
+  input: Order,
   id: ({ id }: { readonly id: string }) => id,
 }
 
 /** The method of `tx` with which a local step writes. */
 type Writes = 'query' | 'defer'
 
-const insert =
-  (step: string, writes: Writes) =>
-  async ({ tx, id }: { readonly tx: HandlerExecutor; readonly id: string }): Promise<void> => {
-    await tx[writes]('insert into effects values ($1, $2)', [id, step])
-  }
-
-const call = {
-  input: ({ id }: { readonly id: string }) => ({ id }),
-  save: ({ output }: { readonly output: z.infer<typeof Receipt> }) => output,
-  compensate: toProvider.undo,
-}
-
 const localWorkflow = (name: string, writes: Writes) =>
   workflow(orders, noMigrations, {
     ...common,
     name,
-    steps: (steps) =>
-      steps
-        .local('a', insert('a', writes))
-        .local('b', insert('b', writes))
-        .local('c', insert('c', writes)),
+    async run(w, { id }) {
+      for (const step of ['a', 'b', 'c'])
+        await w.transaction(step, async ({ tx }) => {
+          await tx[writes]('insert into effects values ($1, $2)', [id, step])
+        })
+    },
   })
 
 const local = localWorkflow('local', 'query')
@@ -69,18 +57,16 @@ const deferred = localWorkflow('deferred', 'defer')
 const calls = workflow(orders, noMigrations, {
   ...common,
   name: 'calls',
-  steps: (steps) =>
-    steps
-      .call('a', toProvider.apply, call)
-      .call('b', toProvider.apply, call)
-      .call('c', toProvider.apply, call),
+  async run(w, order) {
+    for (const step of ['a', 'b', 'c'])
+      await w.call(step, toProvider.apply, order, { compensate: toProvider.undo })
+  },
 })
 
 const sleeping = workflow(orders, noMigrations, {
   ...common,
   name: 'sleeping',
-  timeout: '48h',
-  steps: (steps) => steps.sleep('pause', '24h'),
+  run: (w) => w.sleep('pause', '24h'),
 })
 
 const ordersService = service(orders, noMigrations, {

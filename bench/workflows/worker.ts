@@ -36,5 +36,9 @@ async function burst(workload: Workload, ms: number): Promise<Record<string, num
     } while (performance.now() < startMs + ms)
   }
   await Promise.all(Array.from({ length: CONCURRENCY }, runInTurn))
-  return { count: workflows, seconds: (performance.now() - startMs) / 1_000, cpuUs: cpuUs() - beforeUs }
+  return {
+    count: workflows,
+    seconds: (performance.now() - startMs) / 1_000,
+    cpuUs: cpuUs() - beforeUs,
+  }
 }

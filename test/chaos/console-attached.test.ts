@@ -207,7 +207,10 @@ test('holdfast console with two instances', async (t) => {
       await attached.call('POST /api/schedule/trigger', { service: 'stock', name: 'yearly' })
 
       await eventually(async () =>
-        assert.equal((await attached.call('GET /api/workflow', workflow('good'))).status, 'compensated'),
+        assert.equal(
+          (await attached.call('GET /api/workflow', workflow('good'))).status,
+          'compensated',
+        ),
       )
       const { entries } = await attached.call('GET /api/timeline', { kind: 'operator' })
       assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
@@ -244,7 +247,10 @@ test('holdfast console with two instances', async (t) => {
   await t.test('--read-only rejects changes even with a read-write token', async () => {
     await using viewer = await startCommand(folder.url('.'), [...args, '--read-only'], variables)
 
-    assert.equal((await viewer.send('POST /api/workflow/cancel', workflow('bad-box-1'))).status, 403)
+    assert.equal(
+      (await viewer.send('POST /api/workflow/cancel', workflow('bad-box-1'))).status,
+      403,
+    )
     // Both consoles write to one file, and neither stores a count twice.
     const { edges } = await viewer.call('GET /api/map', { windowMs: 3_600_000 })
     assert.equal(edges.find(({ id }) => id === 'public>shop.start')?.observed?.count, 4)

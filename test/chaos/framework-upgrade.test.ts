@@ -94,6 +94,8 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   }
   await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
 
-  await eventually(() => assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }))
+  await eventually(() =>
+    assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }),
+  )
   await assertBackgroundWorkRanOnce(read)
 })

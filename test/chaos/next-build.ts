@@ -12,7 +12,9 @@ const MIGRATION = [
   ...['outbox', 'waiting_event'].map(
     (table) => `begin; ${addColumn(table)} ${addColumn(`move_${table}`)} commit;`,
   ),
-  ...['inbox', 'lease', 'workflow', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
+  ...['inbox', 'lease', 'workflow', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(
+    addColumn,
+  ),
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
 

@@ -1,4 +1,4 @@
-import { edge, workflow, service, sql, subscribe } from 'holdfast'
+import { edge, service, sql, subscribe, workflow } from 'holdfast'
 import { shelves } from '../kiosk/contract.ts'
 import { loyalty } from '../loyalty/contract.ts'
 import { Order, orders } from './contract.ts'
@@ -10,24 +10,29 @@ const toLoyalty = edge(loyalty, { only: ['redeem', 'refund'], deadline: '5s' })
 
 const checkout = workflow(orders, database, {
   name: 'checkout',
-  state: Order,
+  input: Order,
   id: (order) => order.orderId,
-  steps: (steps) =>
-    steps
-      .call('redeem', toLoyalty.redeem, {
-        input: ({ state: { orderId, customer, points } }) => ({ orderId, customer, points }),
-        compensate: toLoyalty.refund,
-      })
-      .localPivot('takeStock', async ({ tx, state: { orderId, customer, sku }, emit, abort }) => {
+  async run(w, { orderId, customer, points, sku }) {
+    await w.call(
+      'redeem',
+      toLoyalty.redeem,
+      { orderId, customer, points },
+      { compensate: toLoyalty.refund },
+    )
+    await w.transaction(
+      'takeStock',
+      async ({ tx, emit }) => {
         const { rowCount } = await tx.query(
           'update stock set available = available - 1 where sku = $1 and available > 0',
           [sku],
         )
-        if (rowCount === 0) return abort('soldOut')
+        if (rowCount === 0) w.abort('soldOut')
         emit.settled({ orderId, customer, status: 'confirmed' })
-        return undefined
-      }),
-  onCompensated: ({ state: { orderId, customer }, emit }) => {
+      },
+      { pivot: true },
+    )
+  },
+  onCompensated: ({ input: { orderId, customer }, emit }) => {
     emit.settled({ orderId, customer, status: 'canceled' })
   },
 })

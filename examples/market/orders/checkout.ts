@@ -5,7 +5,6 @@
  * reverse order. After it, the workflow only moves forward.
  */
 import { edge, workflow } from 'holdfast'
-import { z } from 'zod'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
 import { Order, orders, Reason } from './contract.ts'
@@ -19,26 +18,27 @@ export const card = edge(payments, { only: ['authorize', 'void', 'capture'], dea
 
 export const checkout = workflow(orders, database, {
   name: 'checkout',
-  state: Order.extend({ chargeId: z.string().default('') }),
+  input: Order,
   id: (order) => order.orderId,
   timeout: '1h',
   retry: { maxDelay: '10s' },
-  steps: (steps) =>
-    steps
-      .call('reserve', stock.reserve, { input: ({ state }) => state, compensate: stock.release })
-      .call('authorize', card.authorize, {
-        input: ({ state }) => state,
-        save: ({ output }) => ({ chargeId: output.chargeId }),
-        compensate: card.void,
-      })
-      // The reservation may have expired by now. Make it permanent before taking the money.
-      .call('confirm', stock.confirm, { input: ({ state }) => state, compensate: stock.unconfirm })
-      .pivot('capture', card.capture, { input: ({ state }) => state })
-      .local('book', async ({ tx, id, state, emit, log }) => {
-        await tx.updateTable('orders').set({ status: 'paid' }).where('order_id', '=', id).execute()
-        emit.paid(state)
-        log.info('order paid', { orderId: id, cents: state.cents })
-      }),
+  async run(w, order) {
+    const { orderId, cents } = order
+    await w.call('reserve', stock.reserve, order, { compensate: stock.release })
+    const { chargeId } = await w.call('authorize', card.authorize, order, { compensate: card.void })
+    // The reservation may have expired by now. Make it permanent before taking the money.
+    await w.call('confirm', stock.confirm, order, { compensate: stock.unconfirm })
+    await w.call('capture', card.capture, { ...order, chargeId }, { pivot: true })
+    await w.transaction('book', async ({ tx, emit, log }) => {
+      await tx
+        .updateTable('orders')
+        .set({ status: 'paid' })
+        .where('order_id', '=', orderId)
+        .execute()
+      emit.paid(order)
+      log.info('order paid', { orderId, cents })
+    })
+  },
   onCompensated: async ({ tx, id, failure, log }) => {
     // A timeout or an operator's cancellation has no business error code.
     const reason = Reason.catch('canceled').parse(failure.code)

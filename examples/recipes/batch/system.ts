@@ -1,7 +1,7 @@
 /**
  * A batch of any size: one job for each row, ten at a time, and an event when all have ended.
  */
-import { command, contract, dependency, event, job, workflow, service, sql, system } from 'holdfast'
+import { command, contract, dependency, event, job, service, sql, system, workflow } from 'holdfast'
 import { z } from 'zod'
 
 const Campaign = z.object({ id: z.string() })
@@ -21,6 +21,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const deliver = job(newsletter, database, {
   name: 'deliver',
   input: Reader,
+  concurrency: { max: 10 },
   async run({ input, use, idempotencyKey, fail }) {
     const { isAccepted } = await use(mailer).send(input.email, idempotencyKey)
     return isAccepted ? undefined : fail('bounced')
@@ -29,20 +30,18 @@ const deliver = job(newsletter, database, {
 
 const campaign = workflow(newsletter, database, {
   name: 'campaign',
-  state: Campaign.extend({ bounced: z.int().default(0) }),
+  input: Campaign,
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps
-      .fanOut('deliverAll', deliver, {
-        async items({ tx, after, limit }) {
-          const text = 'select id, email from readers where id > $1 order by id limit $2'
-          return (await tx.query<z.infer<typeof Reader>>(text, [after?.id ?? 0, limit])).rows
-        },
-        concurrency: 10,
-        maxFailures: Infinity,
-        save: ({ failed }) => ({ bounced: failed }),
-      })
-      .local('announce', ({ emit, state }) => emit.sent(state)),
+  async run(w, { id }) {
+    const { failed } = await w.fanOut('deliverAll', deliver, {
+      async items({ tx, after, limit }) {
+        const text = 'select id, email from readers where id > $1 order by id limit $2'
+        return (await tx.query<z.infer<typeof Reader>>(text, [after?.id ?? 0, limit])).rows
+      },
+      maxFailures: Infinity,
+    })
+    await w.transaction('announce', ({ emit }) => emit.sent({ id, bounced: failed }))
+  },
 })
 
 const newsletterService = service(newsletter, database, {

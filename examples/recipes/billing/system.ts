@@ -1,7 +1,7 @@
 /**
  * A subscription that is charged at once, and then on the first of each month until it is canceled.
  */
-import { command, contract, dependency, workflow, service, sql, system } from 'holdfast'
+import { command, contract, dependency, service, sql, system, workflow } from 'holdfast'
 import { z } from 'zod'
 
 const Subscription = z.object({ id: z.string(), cents: z.int() })
@@ -24,21 +24,23 @@ const nextMonth = (at: Date): Date => new Date(Date.UTC(at.getUTCFullYear(), at.
 
 const subscription = workflow(billing, database, {
   name: 'subscription',
-  state: Subscription.extend({ dueAt: z.date() }),
+  input: Subscription.extend({ dueAt: z.date() }),
   id: ({ id }) => id,
-  repeatWhile: () => true,
-  timeout: '60d',
-  steps: (steps) =>
-    steps
-      .sleep('untilDue', ({ state }) => state.dueAt)
-      .runPivot('charge', async ({ state, use, idempotencyKey, abort, complete }) => {
-        const charge = await use(payments).charge(state.cents, idempotencyKey)
-        if (!charge.isPaid) return abort('declined')
-        return complete(async ({ tx }) => {
-          await tx.query('insert into invoices values ($1, $2)', [state.id, charge.id])
-          return { dueAt: nextMonth(state.dueAt) }
-        })
-      }),
+  async run(w, { id, cents, dueAt }) {
+    await w.sleep('untilDue', dueAt)
+    const chargeId = await w.step(
+      'charge',
+      async ({ use, idempotencyKey }) => {
+        const charge = await use(payments).charge(cents, idempotencyKey)
+        return charge.isPaid ? charge.id : w.abort('declined')
+      },
+      { pivot: true },
+    )
+    await w.transaction('invoice', ({ tx }) =>
+      tx.defer('insert into invoices values ($1, $2)', [id, chargeId]),
+    )
+    return w.again({ id, cents, dueAt: nextMonth(dueAt) })
+  },
 })
 
 const billingService = service(billing, database, {

@@ -196,21 +196,20 @@ export {
 } from './model/index.ts'
 export {
   type CancelWorkflowResult,
+  on,
+  type StepContext,
+  type Stored,
   type Workflow,
   workflow,
-  type WorkflowAbort,
-  type WorkflowConcurrency,
   type WorkflowFailure,
   type WorkflowOptions,
   type WorkflowReader,
-  type WorkflowRetry,
   type WorkflowSnapshot,
   type WorkflowStatus,
+  type WorkflowSteps,
   type WorkflowWaiter,
   type WorkflowWriter,
   type StartedWorkflow,
-  type Steps,
-  type StepsWithPivot,
 } from './model/index.ts'
 export {
   type ComparedRecord,

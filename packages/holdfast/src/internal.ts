@@ -67,7 +67,6 @@ export {
   type CallerInput,
   type CallerOutput,
   type CallOptions,
-  type CallStep,
   client,
   command,
   type ContentMode,
@@ -90,7 +89,6 @@ export {
   findSystem,
   FIRST_ATTEMPT_RATIO,
   firstAttemptLimitMs,
-  flattenSteps,
   type ForeignService,
   type Freshness,
   freshnessesOf,
@@ -113,7 +111,6 @@ export {
   levelOf,
   listDirectTargets,
   listPermissions,
-  type LocalStep,
   matchRoute,
   type Objective,
   type Operation,
@@ -137,9 +134,9 @@ export {
   type RowMode,
   type Rows,
   type Workflow,
-  workflowOperations,
+  eventSourcesOf,
+  stepGroupOf,
   type QueueLimit,
-  type WorkflowStep,
   type Schedule,
   scheduleOperation,
   type Schema,
@@ -150,7 +147,6 @@ export {
   type HandlerExecutor,
   type SqlExecutor,
   stalenessBoundMs,
-  stepJobName,
   subscribe,
   type Subscription,
   system,
@@ -293,17 +289,10 @@ export {
   prometheusName,
   type ServiceSnapshot,
 } from './host/metrics/index.ts'
-export { FEATURES, type OperationResults, WORKFLOW_STATUSES } from './features/index.ts'
+export { FEATURES, type OperationResults, RUN_FILTERS } from './features/index.ts'
 export { PARKED_BY_CRASHES } from './execution/work/index.ts'
 export { JOB_SIMULATOR_SQL } from './features/jobs/index.ts'
-export {
-  buildSimulatedCancel,
-  SIMULATED_RETRY,
-  definitionOf,
-  findIncompatibilities,
-  ON_COMPENSATED,
-  REPEAT_WHILE,
-} from './features/workflows/index.ts'
+export { ON_COMPENSATED, reportRace, reportUnreplayable } from './features/workflows/index.ts'
 export { rebuildProjection, STORED_EVENTS } from './features/event-sourcing/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export {

@@ -22,6 +22,7 @@ export {
   httpNetwork,
   type InstrumentListeners,
   jobsIn,
+  workflowsIn,
   mount,
   type MountedSystem,
   type MutualTlsNetwork,
@@ -83,4 +84,3 @@ export type {
 export type { ConnectionPool, Migration } from './db/index.ts'
 export type { BrokerFactory } from './events/index.ts'
 export type { IncomingRequest, Network, World } from './base/world/index.ts'
-export { getWorkflow, startWorkflow } from './features/workflows/index.ts'

@@ -144,7 +144,11 @@ function declareSales(works: readonly Work[], hasJobs: boolean) {
     authorize: { run: 'anyone' },
     tenancy: {
       role: 'notes_tenant',
-      withoutTenant: ['run', 'workflow:order', ...(hasJobs ? ['schedule:sweep', 'leader:watch'] : [])],
+      withoutTenant: [
+        'run',
+        'workflow:order',
+        ...(hasJobs ? ['schedule:sweep', 'leader:watch'] : []),
+      ],
     },
     dependencies: [recorder],
     uses: [items, self],

@@ -89,7 +89,10 @@ test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant
     prepare: async (workflows) => (status = (await workflows.wait(order, 'o1'))?.status),
   })
   assert.equal(status, 'completed')
-  assert.equal(await shop.as('ben@acme', ({ workflows }) => workflows.cancel(order, 'o1')), 'too-late')
+  assert.equal(
+    await shop.as('ben@acme', ({ workflows }) => workflows.cancel(order, 'o1')),
+    'too-late',
+  )
 })
 
 test('starting the same ID as another user is a conflict, with or without a tenant', async () => {
@@ -113,7 +116,12 @@ test('startWorkflow takes a principal, and stores only what the schema keeps', a
   await using shop = await startTenants()
   const principal = { id: 'ada', tenant: 'acme' }
 
-  await startWorkflow(shop.db, order, { id: 'o1' }, { principal: { ...principal, token: 'secret' } })
+  await startWorkflow(
+    shop.db,
+    order,
+    { id: 'o1' },
+    { principal: { ...principal, token: 'secret' } },
+  )
 
   await shop.until('reserve o1 as ada@acme')
   const { rows } = await shop.db.query(`select context->'principal' as principal from hf.workflow`)

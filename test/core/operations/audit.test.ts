@@ -86,7 +86,10 @@ test('the registry', async (t) => {
   await t.test('audits no dry run, failure or action without effect', async () => {
     assert.equal((await office.cli('dead-letters', 'redrive')).code, 0)
     assert.equal((await office.cli('projections', 'rebuild', 'totals')).code, 0)
-    assert.equal((await office.send('workflows.cancel', { name: 'file', id: 'missing' })).status, 400)
+    assert.equal(
+      (await office.send('workflows.cancel', { name: 'file', id: 'missing' })).status,
+      400,
+    )
     assert.equal((await office.send('deadLetters.redrive', {})).status, 400)
     assert.deepEqual(await office.admin('deadLetters.skip', { id: 'missing', reason: 'x' }), [0])
     assert.equal(await office.admin('projections.retry', { name: 'totals', version: 1 }), false)
@@ -120,7 +123,10 @@ test('the registry', async (t) => {
   await t.test('commits no change whose entry cannot be written', async () => {
     await databases.onEachShard(`alter table hf.audit add check (reason <> 'refused')`)
     const workflow = { name: 'file', id: 'secret' }
-    assert.equal((await office.send('workflows.pause', { ...workflow, reason: 'refused' })).status, 500)
+    assert.equal(
+      (await office.send('workflows.pause', { ...workflow, reason: 'refused' })).status,
+      500,
+    )
     assert.equal((await office.admin('workflows.show', workflow)).isPaused, false)
   })
 
@@ -143,7 +149,12 @@ test('the registry', async (t) => {
       else assert.deepEqual(await response.json(), withoutTables)
     }
     assert.deepEqual(await office.admin('audit.list', { service: 'books' }), [])
-    for (const command of ['workflows list', 'schedules list', 'projections status', 'reconcile list'])
+    for (const command of [
+      'workflows list',
+      'schedules list',
+      'projections status',
+      'reconcile list',
+    ])
       assert.equal((await office.cli(...command.split(' '))).errors, '')
   })
 

@@ -101,7 +101,9 @@ export const CHANGES: readonly Change[] = [
       await office.open(WORKFLOW.id, keyIn(0))
       await office.open('second', keyIn(1))
       await eventually(async () =>
-        assert.ok(((await office.admin('workflows.show', WORKFLOW)).failingSteps[0]?.attempts ?? 0) > 0),
+        assert.ok(
+          ((await office.admin('workflows.show', WORKFLOW)).failingSteps[0]?.attempts ?? 0) > 0,
+        ),
       )
       return onWorkflow('retry')()
     },

@@ -95,7 +95,10 @@ test('`causes` puts a call of a workflow on the path of a handler that also make
   const shared = buildMap(travel, { causes })
 
   assert.ok(pathOf(shared, 'trips.quote').availability.needs.includes('bank'))
-  assert.match(renderText(shared).join('\n'), /==isSettled==>.*may also be called by workflow booking/)
+  assert.match(
+    renderText(shared).join('\n'),
+    /==isSettled==>.*may also be called by workflow booking/,
+  )
 })
 
 test("a handler is charged for its own edge to a workflow's operation, and for a schedule's calls", () => {

@@ -67,7 +67,9 @@ const rentals = system('rentals', {
     service(desk, database, {
       uses: [toDepot, toInsurer],
       workflows: [booking],
-      handlers: { rent: async ({ input, workflows }) => void (await workflows.start(booking, input)) },
+      handlers: {
+        rent: async ({ input, workflows }) => void (await workflows.start(booking, input)),
+      },
       subscriptions: [
         subscribe(depot.marked, async ({ tx, event: { status } }) => {
           await tx.query('insert into notice values ($1)', [status])

@@ -32,7 +32,11 @@ const WORKFLOW_FAULTS: readonly FaultKind[] = [
 ]
 
 test('a correct workflow passes, and every case of each reached step is covered', async () => {
-  const result = await simulate(createCheckout(), { ...scenario, seeds: 16, faults: WORKFLOW_FAULTS })
+  const result = await simulate(createCheckout(), {
+    ...scenario,
+    seeds: 16,
+    faults: WORKFLOW_FAULTS,
+  })
 
   assert.deepEqual(result.violations, [])
   const gaps = result.workflows.flatMap(({ step, cases }) =>

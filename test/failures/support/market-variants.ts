@@ -81,7 +81,11 @@ export const unconfirmedCheckout: System = marketWith(
     handlers: {
       place: async ({ input, workflows }) => {
         const orderId = crypto.randomUUID()
-        await workflows.start(withoutConfirm, { ...input, orderId, cents: input.quantity * UNIT_CENTS })
+        await workflows.start(withoutConfirm, {
+          ...input,
+          orderId,
+          cents: input.quantity * UNIT_CENTS,
+        })
         return { orderId, status: 'pending' }
       },
       get: ({ input, refuse }) => refuse.unknownOrder(input),

@@ -128,7 +128,10 @@ for (const engine of engines) {
       await eventually(() => rig.count('completed') > 0)
       await rig.stop()
       assert.equal(await countAfterPurge(), 2)
-      await assert.rejects(rig.addInstance({ workflows: declareFamily('reserve') }), /workflow 'child'/)
+      await assert.rejects(
+        rig.addInstance({ workflows: declareFamily('reserve') }),
+        /workflow 'child'/,
+      )
 
       await rig.addInstance({ workflows: family })
       await rig.handle(({ workflows }) => workflows.cancel(family[0], 'a'))

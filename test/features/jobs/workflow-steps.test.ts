@@ -125,7 +125,8 @@ for (const engine of engines) {
           ),
       })
       await using rig = await JobRig.open(engine, { workflows: [flow] })
-      for (const id of ['declined', 'a']) await rig.handle(({ workflows }) => workflows.start(flow, { id }))
+      for (const id of ['declined', 'a'])
+        await rig.handle(({ workflows }) => workflows.start(flow, { id }))
       assert.equal((await until(rig, flow, 'declined', 'compensated')).failure?.code, 'declined')
       assert.match((await until(rig, flow, 'a', 'stuck')).stuckReason ?? '', /no response/)
       assert.equal(await rig.handle(({ workflows }) => workflows.cancel(flow, 'a')), 'pending')
@@ -201,7 +202,8 @@ for (const engine of engines) {
       await rig.start(flow, { id: 'a' })
       let reached: unknown
       await rig.handle({
-        prepare: async (workflows) => (reached = await workflows.wait(flow, 'a', { step: 'confirm' })),
+        prepare: async (workflows) =>
+          (reached = await workflows.wait(flow, 'a', { step: 'confirm' })),
       })
       assert.partialDeepStrictEqual(reached, {
         hasReachedStep: true,
@@ -228,9 +230,15 @@ for (const engine of engines) {
       const tenants = [undefined, 'a', 'a-', 'a0', 'a/']
       for (const tenant of tenants)
         for (const id of ['é', '@a/x', 'b'])
-          await rig.handle(({ workflows }) => workflows.start(item, { id, note: `${tenant}` }), tenant)
+          await rig.handle(
+            ({ workflows }) => workflows.start(item, { id, note: `${tenant}` }),
+            tenant,
+          )
       for (const tenant of tenants) {
-        const first = await rig.handle(({ workflows }) => workflows.list(item, { limit: 1 }), tenant)
+        const first = await rig.handle(
+          ({ workflows }) => workflows.list(item, { limit: 1 }),
+          tenant,
+        )
         const rest = await rig.handle(
           ({ workflows }) => workflows.list(item, { after: first[0]?.id }),
           tenant,

@@ -20,7 +20,10 @@ import {
   system,
 } from '../../../packages/holdfast/src/model/index.ts'
 import { header } from '../../../packages/holdfast/src/rpc/index.ts'
-import { getWorkflow, startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import {
+  getWorkflow,
+  startWorkflow,
+} from '../../../packages/holdfast/src/features/workflows/index.ts'
 import { newTrace, runInContext } from '../../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeClock,

@@ -63,7 +63,9 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
   test('a start that is not awaited still commits, or fails the handler', async () => {
     await using rig = await open()
     await rig.handle({ run: ({ workflows }) => void workflows.start(simple, { id: 't1' }) })
-    const invalid = await rig.handle({ run: ({ workflows }) => void workflows.start(simple, { id: '' }) })
+    const invalid = await rig.handle({
+      run: ({ workflows }) => void workflows.start(simple, { id: '' }),
+    })
 
     assert.deepEqual([await storedIds(rig), invalid], [['t1'], 500])
   })
@@ -73,7 +75,10 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     await Promise.all([1, 2, 3, 4].map(() => rig.start(simple, { id: 't1' })))
     await rig.until(simple, 't1')
 
-    assert.deepEqual(await startWorkflow(rig.trips, simple, { id: 't1' }), { id: 't1', isNew: false })
+    assert.deepEqual(await startWorkflow(rig.trips, simple, { id: 't1' }), {
+      id: 't1',
+      isNew: false,
+    })
     await assert.rejects(rig.insert(simple, { id: 't1', n: 1 }), { code: 'HF_WORKFLOW_CONFLICT' })
     assert.deepEqual([await rig.lines('trips'), rig.count('started')], [['t1'], 1])
     for (const state of [{ id: 'x'.repeat(256) }, { id: 'a\0' }, { id: 1 as never }])
@@ -83,7 +88,10 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
   test('a workflow that the service does not declare cannot be started', async () => {
     await using rig = await WorkflowRig.open(postgres, simple)
 
-    assert.equal(await rig.handle({ run: ({ workflows }) => workflows.start(review, { id: 't1' }) }), 500)
+    assert.equal(
+      await rig.handle({ run: ({ workflows }) => workflows.start(review, { id: 't1' }) }),
+      500,
+    )
     assert.deepEqual(await storedIds(rig), [])
   })
 
@@ -95,7 +103,10 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
       prepare: async (workflows) => {
         seen.push(await workflows.wait(review, 'unknown'))
         seen.push((await workflows.wait(review, 't1', { timeout: '20ms' }))?.status)
-        const [found] = await Promise.all([workflows.wait(review, 't1'), rig.deliver('approved', 't1')])
+        const [found] = await Promise.all([
+          workflows.wait(review, 't1'),
+          rig.deliver('approved', 't1'),
+        ])
         seen.push(found?.status)
       },
       run: async ({ workflows }) => seen.push((await workflows.get(review, 't1'))?.state),
@@ -108,7 +119,9 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     await using rig = await open()
     await rig.start(simple, { id: 't1' })
     await rig.start(review, { id: 't1' })
-    await rig.handle({ run: ({ workflows }) => workflows.cancel(review, 't1').then(() => 'refuse') })
+    await rig.handle({
+      run: ({ workflows }) => workflows.cancel(review, 't1').then(() => 'refuse'),
+    })
     await rig.deliver('approved', 't1')
     await rig.until(simple, 't1')
 

@@ -5,10 +5,23 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
 import { nodeTimers, type Timers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { retryWorkflow, startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import {
+  retryWorkflow,
+  startWorkflow,
+} from '../../../packages/holdfast/src/features/workflows/index.ts'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, Gate, hotel, log, rooms, WorkflowRig, trips } from './rig.ts'
+import {
+  database,
+  defaults,
+  eventually,
+  Gate,
+  hotel,
+  log,
+  rooms,
+  WorkflowRig,
+  trips,
+} from './rig.ts'
 
 const input = ({ id }: { readonly id: string }) => ({ item: id })
 const approval = {
@@ -222,7 +235,10 @@ async function openWithCrashes(crashesById: Record<string, number>, claimedByDea
   const declared = declare({ concurrency: { max: 2 } })
   for (const [id, crashes] of Object.entries(crashesById)) {
     await insertForTenant(rig, declared, id.slice(0, -1), [{ id }])
-    await rig.trips.query(`update hf.workflow set crashes = $2 where id like '%' || $1`, [id, crashes])
+    await rig.trips.query(`update hf.workflow set crashes = $2 where id like '%' || $1`, [
+      id,
+      crashes,
+    ])
   }
   await rig.trips.query(
     `update hf.workflow set owner = 'dead/1', is_ready = false, wake_at = now() + interval '1 hour'

@@ -151,7 +151,11 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
 
     const { workflows, hasMore } = JSON.parse(out)
     assert.deepEqual([code, hasMore, workflows.length], [0, true, 1])
-    assert.partialDeepStrictEqual(workflows[0], { id: 'b', status: 'completed', unconsumedEvents: 1 })
+    assert.partialDeepStrictEqual(workflows[0], {
+      id: 'b',
+      status: 'completed',
+      unconsumedEvents: 1,
+    })
   })
 
   test('workflows can be paused, resumed and canceled with the code of a refused release', async () => {
@@ -287,7 +291,10 @@ describe('an operator', { concurrency: 4 }, () => {
     await rig.start(declared, { id: 't1' })
     await untilStuck(rig, 't1')
 
-    await assert.rejects(retryWorkflow(rig.trips, { ...target, assume: 'failed' }, operator), /pivot/)
+    await assert.rejects(
+      retryWorkflow(rig.trips, { ...target, assume: 'failed' }, operator),
+      /pivot/,
+    )
     item = 'corrected'
     await retryWorkflow(rig.trips, target, operator)
     await rig.until(declared, 't1')
@@ -318,7 +325,10 @@ describe('an operator', { concurrency: 4 }, () => {
          updated_at = now() - interval '6 minutes'`,
     )
 
-    assert.match((await showWorkflow(rig.trips, 'trip', 't1')).stuckReason ?? '', /No instance runs it/)
+    assert.match(
+      (await showWorkflow(rig.trips, 'trip', 't1')).stuckReason ?? '',
+      /No instance runs it/,
+    )
   })
 })
 

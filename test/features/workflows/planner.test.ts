@@ -19,7 +19,10 @@ function declare(steps: Options['steps'], options: Partial<Options> = {}) {
   return workflow(trips, database, { ...defaults, steps, ...options })
 }
 
-async function begin(steps: Options['steps'], options?: Partial<Options>): Promise<PlannedWorkflow> {
+async function begin(
+  steps: Options['steps'],
+  options?: Partial<Options>,
+): Promise<PlannedWorkflow> {
   const run = new PlannedWorkflow(declare(steps, options))
   await run.claim()
   return run

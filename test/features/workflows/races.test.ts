@@ -10,7 +10,17 @@ import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { showWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, Gate, hotel, log, rooms, WorkflowRig, trips } from './rig.ts'
+import {
+  database,
+  defaults,
+  eventually,
+  Gate,
+  hotel,
+  log,
+  rooms,
+  WorkflowRig,
+  trips,
+} from './rig.ts'
 
 const input = ({ id }: { readonly id: string }) => ({ item: id })
 

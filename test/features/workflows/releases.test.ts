@@ -44,7 +44,9 @@ async function openWaiting(): Promise<WorkflowRig> {
 }
 
 async function expireHeartbeats(rig: WorkflowRig): Promise<void> {
-  await rig.trips.query(`update hf.workflow_definition set last_seen_at = now() - interval '1 hour'`)
+  await rig.trips.query(
+    `update hf.workflow_definition set last_seen_at = now() - interval '1 hour'`,
+  )
 }
 
 async function replaceFirstRelease(rig: WorkflowRig, next: Workflow) {
@@ -235,7 +237,9 @@ describe('releases', { concurrency: 4 }, () => {
   test('a stored state that does not fit is kept, and the workflow says why it is stuck', async () => {
     await using rig = await openWaiting()
     const store = (json: string) =>
-      rig.trips.query(`update hf.workflow set progress = jsonb_set(progress, '{state,n}', '${json}')`)
+      rig.trips.query(
+        `update hf.workflow set progress = jsonb_set(progress, '{state,n}', '${json}')`,
+      )
     await store('"seven"')
     await rig.deliver('approved', 't1')
     const reason = await eventually(

@@ -13,7 +13,11 @@ import { database, defaults, WorkflowRig, trips } from './rig.ts'
 const trip = workflow(trips, database, { ...defaults, steps: (steps) => steps.sleep('rest', '1h') })
 
 /** Adds an audit entry for one workflow, or without an ID for all. */
-async function setPaused(rig: WorkflowRig, id: string | undefined, isPaused: boolean): Promise<void> {
+async function setPaused(
+  rig: WorkflowRig,
+  id: string | undefined,
+  isPaused: boolean,
+): Promise<void> {
   await setWorkflowPaused(rig.trips, { name: 'trip', id }, { isPaused }, { actor: 'ann' })
 }
 

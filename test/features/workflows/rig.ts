@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost, workflowsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
   type Connection,
   type ConnectionPool,
@@ -40,7 +40,6 @@ import {
 } from '../../../packages/holdfast/src/events/envelope/envelope.ts'
 import { EVENTS_PATH } from '../../../packages/holdfast/src/rpc/index.ts'
 import { header } from '../../../packages/holdfast/src/rpc/protocol/headers.ts'
-import { getWorkflow, startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import {
   formatTraceparent,
   newTrace,
@@ -97,7 +96,7 @@ export const rooms = edge(hotel, {
 /** Options that most workflows in the tests share. */
 export const defaults = {
   name: 'trip',
-  state: z.object({ id: z.string(), note: z.string().optional(), n: z.number().default(0) }),
+  input: z.object({ id: z.string(), note: z.string().optional(), n: z.number().default(0) }),
   id: ({ id }: { readonly id: string }) => id,
   retry: { maxDelay: '10ms' },
 } as const
@@ -189,7 +188,10 @@ export class WorkflowRig implements AsyncDisposable {
   }
 
   /** Starts `hotel`, and one instance of `trips` with these workflows. */
-  static async open(engine: DatabaseEngine, ...workflows: readonly Workflow[]): Promise<WorkflowRig> {
+  static async open(
+    engine: DatabaseEngine,
+    ...workflows: readonly Workflow[]
+  ): Promise<WorkflowRig> {
     const rig = new WorkflowRig([await engine.fresh(), await engine.fresh()])
     const caller = service(trips, database, { uses: [rooms], handlers: { run: () => {} } })
     const host = await rig.#start(hotelService, [caller, hotelService], rig.#pools[1])
@@ -214,13 +216,17 @@ export class WorkflowRig implements AsyncDisposable {
   }
 
   /** Starts another instance of `trips`, which can be another release or have another clock. */
-  async addInstance(workflows: readonly Workflow[], options: InstanceOptions = {}): Promise<ServiceHost> {
+  async addInstance(
+    workflows: readonly Workflow[],
+    options: InstanceOptions = {},
+  ): Promise<ServiceHost> {
     const declared = service(trips, options.db ?? database, {
       uses: [rooms],
       workflows,
       handlers: {
         run: withPrepare(
-          async (context) => void (await this.#works[context.input.work]?.prepare?.(context.workflows)),
+          async (context) =>
+            void (await this.#works[context.input.work]?.prepare?.(context.workflows)),
           async (context) => {
             const result = await this.#works[context.input.work]?.run?.(context)
             return result === 'refuse' ? context.refuse.no({}) : undefined
@@ -272,28 +278,41 @@ export class WorkflowRig implements AsyncDisposable {
   }
 
   /** Starts a workflow from a handler, which wakes the instance's worker at once. */
-  async start<Input>(workflow: Workflow<Input>, state: NoInfer<Input>, to?: ServiceHost): Promise<void> {
-    const status = await this.handle({ run: ({ workflows }) => workflows.start(workflow, state) }, to)
+  async start<Input>(
+    workflow: Workflow<Input>,
+    state: NoInfer<Input>,
+    to?: ServiceHost,
+  ): Promise<void> {
+    const status = await this.handle(
+      { run: ({ workflows }) => workflows.start(workflow, state) },
+      to,
+    )
     assert.ok(status < 300, `starting the workflow returned status ${status}`)
   }
 
   /** Starts workflows outside of any instance. An instance finds them at its next poll. */
-  async insert<Input>(workflow: Workflow<Input>, ...states: readonly NoInfer<Input>[]): Promise<void> {
+  async insert<Input>(
+    workflow: Workflow<Input>,
+    ...states: readonly NoInfer<Input>[]
+  ): Promise<void> {
     await this.trips.transaction({ timeoutMs: 50_000 }, async (tx) => {
-      for (const state of states) await startWorkflow(tx, workflow, state)
+      for (const state of states) await workflowsIn(tx).start(workflow, state)
     })
   }
 
   /** Cancels a workflow from a handler. */
   async cancel(workflow: Workflow, id: string, to?: ServiceHost): Promise<string | undefined> {
     let result: string | undefined
-    await this.handle({ run: async ({ workflows }) => (result = await workflows.cancel(workflow, id)) }, to)
+    await this.handle(
+      { run: async ({ workflows }) => (result = await workflows.cancel(workflow, id)) },
+      to,
+    )
     return result
   }
 
   /** Lets every claim expire, as if its worker had been paused for longer than the claim lasts. */
   async expireClaims(): Promise<void> {
-    await this.trips.query('update hf.workflow set wake_at = now() where owner is not null')
+    await this.trips.query('update hf.job set wake_at = now() where owner is not null')
   }
 
   /** Holds the next request for an operation, before it is delivered, until the gate is opened. */
@@ -309,14 +328,14 @@ export class WorkflowRig implements AsyncDisposable {
 
   /** Waits until a workflow has been released at a step. */
   async untilWaiting(id: string, step: string): Promise<void> {
-    const text = `select from hf.workflow where id = $1 and owner is null and progress->'steps' @> $2::text::jsonb`
-    const record = JSON.stringify([{ path: step, status: 'running' }])
-    await eventually(async () => (await this.trips.query(text, [id, record])).rowCount === 1)
+    const text = `select from hf.job where run_id = $1 and status = 'scheduled' and (checkpoint->'steps')::jsonb ? $2`
+    await eventually(async () => (await this.trips.query(text, [id, step])).rowCount === 1)
   }
 
   /** Counts the workflow telemetry events of one kind. */
   count(change: string): number {
-    return this.telemetry.filter((each) => each.type === 'workflow' && each.change === change).length
+    return this.telemetry.filter((each) => each.type === 'workflow' && each.change === change)
+      .length
   }
 
   /** Delivers an event of `hotel` to an instance of `trips`, and returns the response's status. */
@@ -358,7 +377,7 @@ export class WorkflowRig implements AsyncDisposable {
       status === 'completed' || status === 'compensated',
   ): Promise<WorkflowSnapshot<State>> {
     return eventually(async () => {
-      const found = await getWorkflow(this.trips, workflow, id)
+      const found = await workflowsIn(this.trips).get(workflow, id)
       return found !== undefined && isDone(found) ? found : undefined
     })
   }

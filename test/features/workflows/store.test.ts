@@ -35,7 +35,10 @@ import { database as declaration, defaults, Gate, trips } from './rig.ts'
 const ROWS = 20_000
 const LONG = { timeoutMs: 300_000 }
 
-const trip = workflow(trips, declaration, { ...defaults, steps: (steps) => steps.sleep('rest', '1h') })
+const trip = workflow(trips, declaration, {
+  ...defaults,
+  steps: (steps) => steps.sleep('rest', '1h'),
+})
 const limited = workflow(trips, declaration, {
   ...defaults,
   concurrency: { key: ({ id }) => id, maxPerKey: 100 },
@@ -150,8 +153,13 @@ async function openClaimed() {
   return { database, claimed: await claimFour(database) }
 }
 
-async function findSaved(database: Database, claimed: readonly ClaimedWorkflow[]): Promise<boolean[]> {
-  const { rows } = await database.query(`select id from hf.workflow where progress->>'state' = 'saved'`)
+async function findSaved(
+  database: Database,
+  claimed: readonly ClaimedWorkflow[],
+): Promise<boolean[]> {
+  const { rows } = await database.query(
+    `select id from hf.workflow where progress->>'state' = 'saved'`,
+  )
   return claimed.map(({ id }) => rows.some((row) => row['id'] === id))
 }
 

@@ -3,7 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { type WorkflowConcurrency, workflow, sql } from '../../../packages/holdfast/src/model/index.ts'
+import {
+  type WorkflowConcurrency,
+  workflow,
+  sql,
+} from '../../../packages/holdfast/src/model/index.ts'
 import {
   listWorkflows,
   setWorkflowPaused,
@@ -132,7 +136,10 @@ describe('the workflow worker', { concurrency: 3 }, () => {
 
       const rest = order.slice(slots)
       assert.ok(rest.indexOf('small confirm') < slots, rest.join())
-      assert.ok(rest.indexOf('big confirm') < rest.indexOf('big reserve'), 'started workflows go first')
+      assert.ok(
+        rest.indexOf('big confirm') < rest.indexOf('big reserve'),
+        'started workflows go first',
+      )
     })
   }
 
@@ -244,7 +251,8 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     await drained.promise
     assert.equal((await showWorkflow(rig.trips, 'trip', 't1')).status, 'running')
     await eventually(
-      async () => (await rig.trips.query('select from hf.workflow where wake_at < now()')).rowCount > 0,
+      async () =>
+        (await rig.trips.query('select from hf.workflow where wake_at < now()')).rowCount > 0,
     )
     await rig.addInstance([declared])
 
@@ -306,7 +314,9 @@ describe('the workflow worker', { concurrency: 3 }, () => {
       await rig.deliver('approved', 't1')
       await eventually(async () => {
         await purgeExpired(rig.trips)
-        return (await listWorkflows(rig.trips, { limit: 9 })).map(({ id }) => id).join() === 'waiting'
+        return (
+          (await listWorkflows(rig.trips, { limit: 9 })).map(({ id }) => id).join() === 'waiting'
+        )
       })
     }
 

@@ -3,7 +3,17 @@
  * and starts a workflow, and `ledger` writes one line for each event.
  */
 import assert from 'node:assert/strict'
-import { command, contract, event, workflow, schedule, service, sql, subscribe, system } from 'holdfast'
+import {
+  command,
+  contract,
+  event,
+  workflow,
+  schedule,
+  service,
+  sql,
+  subscribe,
+  system,
+} from 'holdfast'
 import { acceptToken, type System } from 'holdfast'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { z } from 'zod'

@@ -195,7 +195,9 @@ function Details({ job }: { job: JobSummary }) {
           Due <RelativeTime atMs={dueAtMs} />
         </div>
       )}
-      {parent !== null && <a href={pageUrl('workflow', { service, ...parent })}>Workflow {parent.name}</a>}
+      {parent !== null && (
+        <a href={pageUrl('workflow', { service, ...parent })}>Workflow {parent.name}</a>
+      )}
     </>
   )
 }

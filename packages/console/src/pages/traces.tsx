@@ -42,7 +42,10 @@ export function TracesPage() {
     minDurationMs: minMs === undefined ? undefined : Number(minMs),
   })
   return (
-    <Page title="Traces" description="Follow a request through its calls, workflows, events and SQL.">
+    <Page
+      title="Traces"
+      description="Follow a request through its calls, workflows, events and SQL."
+    >
       <div class="row wraps">
         <SearchFilter name="text" label="Search by name, attribute value or trace ID" />
         <ServiceFilter />

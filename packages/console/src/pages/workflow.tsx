@@ -70,8 +70,8 @@ function Actions({ workflow }: { workflow: WorkflowDetails }) {
           class="danger"
           send={(reason) => request('POST /api/workflow/cancel', { service, name, id, reason })}
         >
-          Workflow <code>{id}</code> stops, and the steps that may have taken effect are compensated in
-          reverse order. This cannot be undone.
+          Workflow <code>{id}</code> stops, and the steps that may have taken effect are compensated
+          in reverse order. This cannot be undone.
         </ConfirmButton>
       )}
     </>
@@ -101,7 +101,9 @@ function Summary({ workflow }: { workflow: WorkflowDetails }) {
 function OperatorActions({ workflow }: { workflow: WorkflowDetails }) {
   return (
     <Card title="Operator actions">
-      {workflow.audit.length === 0 && <p class="card-body muted">No operator has changed this workflow.</p>}
+      {workflow.audit.length === 0 && (
+        <p class="card-body muted">No operator has changed this workflow.</p>
+      )}
       <ul class="list">
         {workflow.audit.map(({ atMs, action, actor, detail }) => (
           <li key={`${atMs} ${action}`}>

@@ -74,7 +74,14 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
   Operate: [
     { page: 'overrides', label: 'Overrides', icon: 'pause', key: 'w', count: 'overrides' },
     { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q', count: 'lateQueues' },
-    { page: 'workflows', label: 'Workflows', icon: 'workflow', key: 's', count: 'stuckWorkflows', detail: 'workflow' },
+    {
+      page: 'workflows',
+      label: 'Workflows',
+      icon: 'workflow',
+      key: 's',
+      count: 'stuckWorkflows',
+      detail: 'workflow',
+    },
     { page: 'dead-letters', label: 'Dead letters', icon: 'mail', key: 'd', count: 'deadLetters' },
     {
       page: 'unknown-outcomes',

@@ -1,7 +1,7 @@
 /**
  * The GET routes of the console's API.
  */
-import { WORKFLOW_STATUSES, edgeOperations, type Parameters, type System } from 'holdfast/internal'
+import { RUN_FILTERS, edgeOperations, type Parameters, type System } from 'holdfast/internal'
 import type { Paging, Status, TimelineKind } from './api.ts'
 import {
   listDeadLetters,
@@ -153,7 +153,7 @@ export const READ_ROUTES: Handlers<'GET'> = {
         service: given.optionalText('service'),
         name: given.optionalText('name'),
         id: given.optionalText('id'),
-        status: given.oneOf('status', WORKFLOW_STATUSES),
+        status: given.oneOf('status', RUN_FILTERS),
       }),
   },
   'GET /api/workflow': {
@@ -241,7 +241,9 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     },
     counts: {
       deadLetters: sum(databases.flatMap(({ outbox }) => outbox.map((each) => each.deadLetters))),
-      stuckWorkflows: sum(databases.flatMap(({ workflows }) => workflows.map((each) => each.stuck))),
+      stuckWorkflows: sum(
+        databases.flatMap(({ workflows }) => workflows.map((each) => each.stuck)),
+      ),
       lateQueues: databases
         .flatMap(({ jobs = [] }) => jobs)
         .filter(({ ageMs, stuck }) => stuck > 0 || ageMs > MINUTE_MS).length,

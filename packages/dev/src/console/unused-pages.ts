@@ -16,7 +16,8 @@ export function listUnusedPages(
   const isUsed = {
     slos: declares(({ objectives }) => objectives),
     jobs: declares(({ jobs }) => jobs) || reports(({ database }) => database?.jobs),
-    workflows: declares(({ workflows }) => workflows) || reports(({ database }) => database?.workflows),
+    workflows:
+      declares(({ workflows }) => workflows) || reports(({ database }) => database?.workflows),
     'dead-letters': eventEdges.length > 0,
     'unknown-outcomes': declares(({ uses }) => uses),
     leaders: declares(({ leaders, schedules }) => [...leaders, ...schedules]),

@@ -35,7 +35,9 @@ export async function listWorkflows(
   )
   const { items: all, unavailable } = await fleet.gather(services, async (each) => {
     const parameters = { ...positions.get(each), name, id, status, limit: limit + 1 }
-    return (await fleet.read(each, 'workflows.list', parameters)).map((workflow) => summarize(each, workflow))
+    return (await fleet.read(each, 'workflows.list', parameters)).map((workflow) =>
+      summarize(each, workflow),
+    )
   })
   const items = all.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
   for (const each of items)
@@ -48,9 +50,16 @@ export async function listWorkflows(
   return { items, next: all.length > limit ? next : null, unavailable }
 }
 
-function summarize(service: string, workflow: OperationResults['workflows.list'][number]): WorkflowSummary {
-  const { name, id, status, key, stuckReason, isPaused, startedAtMs, updatedAtMs, wakeAtMs } = workflow
-  const progress = { activeSteps: workflow.steps, lastError: workflow.failingSteps[0]?.lastError ?? null }
+function summarize(
+  service: string,
+  workflow: OperationResults['workflows.list'][number],
+): WorkflowSummary {
+  const { name, id, status, key, stuckReason, isPaused, startedAtMs, updatedAtMs, wakeAtMs } =
+    workflow
+  const progress = {
+    activeSteps: workflow.steps,
+    lastError: workflow.failingSteps[0]?.lastError ?? null,
+  }
   const times = { startedAtMs, updatedAtMs, wakeAtMs }
   return { service, name, id, status, key, stuckReason, isPaused, ...progress, ...times }
 }

@@ -187,7 +187,9 @@ function shutdownSeconds(system: System, service: Service, config: Config): numb
     .filter(({ target }) => target === service.name)
     .map(({ policy }) => policy.deadlineMs)
   const { jobs, workflows, leaders, followers, projections, dependencies } = service
-  const hasWorkers = [jobs, workflows, leaders, followers, projections].some(({ length }) => length > 0)
+  const hasWorkers = [jobs, workflows, leaders, followers, projections].some(
+    ({ length }) => length > 0,
+  )
   const totalMs =
     config.shutdownDelayMs +
     (hasRoutes ? config.public.timeoutMs : 0) +

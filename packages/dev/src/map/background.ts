@@ -7,7 +7,6 @@
 import {
   type EdgeOperation,
   edgeOperations,
-  flattenSteps,
   type Job,
   jobOperation,
   type LeaderEffect,
@@ -228,7 +227,8 @@ export function listSteps(steps: readonly StepNode[]): readonly StepNode[] {
 
 /** Returns the names of the service's workflows that wait for an event, such as `risk.cleared`. */
 export function findWaitingWorkflows({ workflows }: Service, event: string): readonly string[] {
-  const waits = (step: WorkflowStep): boolean => step.kind === 'wait' && eventsOf(step).includes(event)
+  const waits = (step: WorkflowStep): boolean =>
+    step.kind === 'wait' && eventsOf(step).includes(event)
   return workflows.filter(({ steps }) => flattenSteps(steps).some(waits)).map(({ name }) => name)
 }
 

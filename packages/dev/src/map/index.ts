@@ -3,7 +3,11 @@
  */
 export { type BreakingChange, findBreakingChanges } from './diff/compatibility.ts'
 export { type Difference, diffMaps } from './diff/diff.ts'
-export { renderBreakingChanges, renderDifferences, renderWorkflowConflicts } from './diff/markdown.ts'
+export {
+  renderBreakingChanges,
+  renderDifferences,
+  renderWorkflowConflicts,
+} from './diff/markdown.ts'
 export { findWorkflowConflicts, type WorkflowConflict } from './diff/workflow-conflicts.ts'
 export { type CallEdge, buildGraph } from './graph.ts'
 export {

@@ -217,7 +217,9 @@ function findTriggeredHandlers(
 ): readonly (readonly number[])[] {
   const subscribers = Map.groupBy(handlers.keys(), (index) => at(handlers, index).subscribesTo)
   const workflowCalls = Map.groupBy(
-    calls.filter(({ backgroundCallers }) => backgroundCallers.some(({ kind }) => kind === 'workflow')),
+    calls.filter(({ backgroundCallers }) =>
+      backgroundCallers.some(({ kind }) => kind === 'workflow'),
+    ),
     ({ source }) => source,
   )
   return handlers.map(({ emits, kind, service }, index) => [

@@ -100,7 +100,9 @@ function addOperationalCommands(cli: Command): void {
     cli.command('overrides').description('pause or throttle work during an incident'),
   )
   addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
-  addWorkflowCommands(cli.command('workflows').description('inspect, retry, cancel and pause workflows'))
+  addWorkflowCommands(
+    cli.command('workflows').description('inspect, retry, cancel and pause workflows'),
+  )
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(
     cli.command('schedules').description('inspect, run and backfill cron schedules'),

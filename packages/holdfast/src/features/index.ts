@@ -27,4 +27,4 @@ export type OperationResults = CoreResults &
   ReconciliationResults &
   ShardResults
 
-export { WORKFLOW_STATUSES } from './workflows/index.ts'
+export { RUN_FILTERS } from './workflows/index.ts'

@@ -2,7 +2,7 @@
  * Finds the commands without an idempotency key that retried work may repeat. The map's lint and the
  * confirmation of an override both report them.
  *
- * Only leaders and the call steps of workflows declare their calls. Any other code that has `call` is assumed
+ * Only leaders declare their calls. Any other code that has `call` is assumed
  * to use every edge of its service, in any order, so a result is a possibility and not a proof. Effects
  * that bypass `call`, and the retries of clients, are not visible here.
  */
@@ -10,7 +10,6 @@ import { type EdgeOperation, edgeOperations } from './edge.ts'
 import { type ForeignService, isForeign } from './foreign-service.ts'
 import { jobOperation } from './jobs/job.ts'
 import { leaderOperation } from './leaders/leader.ts'
-import { workflowOperations } from './workflows/workflow.ts'
 import type { Service } from './service.ts'
 import type { System } from './system.ts'
 
@@ -92,11 +91,11 @@ function listWork(service: Service | ForeignService): Work[] {
     isForeign(service) ? service.subscriptions : service.subscriptions.filter(hasPrepare)
   ).map(({ event }) => retried(`${service.name}<${event.contract}.${event.name}`))
   if (isForeign(service)) return [...handlers, ...subscriptions]
-  const { name, jobs, workflows, leaders } = service
+  const { name, jobs, leaders } = service
   return [
     ...handlers,
     ...subscriptions,
-    // The jobs include the `run` steps of workflows, and the leaders include reconciliations.
+    // The jobs include workflows, and the leaders include reconciliations.
     ...jobs
       .filter(({ schedule }) => schedule === undefined || hasPrepare(schedule))
       .map((each) => retried(jobOperation(each))),
@@ -106,10 +105,6 @@ function listWork(service: Service | ForeignService): Work[] {
         each.calls.map(({ operation }) => operation),
       ),
     ),
-    // A workflow retries only the step that has failed.
-    ...workflows
-      .flatMap(workflowOperations)
-      .map((each) => retried(`${name}>${each.target}.${each.operation.name}`, [each])),
   ]
 }
 

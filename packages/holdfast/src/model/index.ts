@@ -136,6 +136,7 @@ export {
   assertOneOf,
   describeUnknownOption,
   invalidDeclaration,
+  optionMs,
 } from './options.ts'
 export type {
   Objective,
@@ -244,41 +245,28 @@ export {
 } from './http-route.ts'
 export type { HttpRoute } from './contract.ts'
 export {
+  type EventSource,
+  eventSourcesOf,
+  on,
+  stepGroupOf,
   type Workflow,
   workflow,
-  WORKFLOW_RETENTION_MS_DEFAULT,
-  type WorkflowConcurrency,
-  workflowOperations,
+  WORKFLOW_JOB_PREFIX,
   type WorkflowOptions,
-  workflowSignals,
 } from './workflows/workflow.ts'
 export {
-  type CallStep,
-  childrenOf,
-  flattenSteps,
-  LOCAL_TIMEOUT_MS_DEFAULT,
-  type ChildStep,
-  isDelegating,
-  type RunStep,
-  type LocalStep,
-  type LoopStep,
-  type WorkflowStep,
-  type SleepStep,
-  type StepFunction,
-  type WaitStep,
-} from './workflows/workflow-builder.ts'
-export type {
-  CancelWorkflowResult,
-  WorkflowFailure,
-  WorkflowReader,
-  WorkflowReference,
-  WorkflowSnapshot,
-  WorkflowStatus,
-  WorkflowWaiter,
-  WorkflowWriter,
-  StartedWorkflow,
+  type CancelWorkflowResult,
+  type StartedWorkflow,
+  WORKFLOW_STATUSES,
+  type WorkflowFailure,
+  type WorkflowReader,
+  type WorkflowReference,
+  type WorkflowSnapshot,
+  type WorkflowStatus,
+  type WorkflowWaiter,
+  type WorkflowWriter,
 } from './workflows/workflow-client.ts'
-export type { WorkflowAbort, WorkflowRetry, Steps, StepsWithPivot } from './workflows/workflow-steps.ts'
+export type { StepContext, Stored, WorkflowSteps } from './workflows/workflow-steps.ts'
 export type { Upcasters } from './contract.ts'
 export {
   leader,
@@ -388,7 +376,6 @@ export {
   type ListOptions,
 } from './jobs/job-client.ts'
 export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
-export { stepJobName } from './workflows/step-jobs.ts'
 export {
   type Channel,
   type Chunks,
@@ -426,6 +413,8 @@ export {
   type KeyRate,
   type QueueLimit,
   type QueueLimits,
+  type QueueOptions,
   resolveKeyRate,
+  resolveQueueRetry,
   RETRY_DEFAULT,
 } from './work-queue.ts'

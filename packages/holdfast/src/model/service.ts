@@ -34,7 +34,6 @@ import { assertRecordsAvoidProjections } from './reconciliation/record-queries.t
 import { routeShape } from './route.ts'
 import type { Workflow } from './workflows/workflow.ts'
 import { assertWorkflowsBelong, withWorkflowSubscriptions } from './workflows/service-workflows.ts'
-import { stepJobsOf } from './workflows/step-jobs.ts'
 import { scheduleJobOf } from './schedules/schedule-job.ts'
 import { assertDistinctSchedules, type Schedule } from './schedules/schedule.ts'
 import { assertShardKeys, type ShardKeyTable } from './sharding/shard-keys.ts'
@@ -151,7 +150,7 @@ export interface Service extends ServiceAuth {
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
   readonly workflows: readonly Workflow[]
-  /** The declared jobs, and those of the workflows' `run` steps and of the schedules. */
+  /** The declared jobs, and those of the workflows and of the schedules. */
   readonly jobs: readonly Job[]
   readonly streams: readonly Stream[]
   readonly projections: readonly Projection[]
@@ -196,7 +195,7 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
   const { workflows = [], jobs = [], schedules = [] } = options
   assertDistinctSchedules(where, schedules)
   assertJobsBelong(contract['~contract'].name, jobs)
-  assertWorkflowsBelong(contract['~contract'].name, workflows, options.uses ?? [], jobs)
+  assertWorkflowsBelong(contract['~contract'].name, workflows)
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
   assertLeadersFit(where, leaders, options.uses ?? [])
   const subscriptions = withFollowerSubscriptions(where, options)
@@ -222,7 +221,7 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
     workflows,
     jobs: [
       ...jobs,
-      ...workflows.flatMap(stepJobsOf),
+      ...workflows.map(({ job }) => job),
       ...schedules.map((each) => scheduleJobOf(contract['~contract'].name, each)),
     ],
     streams: checkStreams(contract, options.streams ?? []),

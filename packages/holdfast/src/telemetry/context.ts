@@ -29,6 +29,16 @@ export interface PublicClient {
 /** The kinds of work that a service does without a request. */
 export type BackgroundKind = 'events' | 'workflows' | 'jobs' | 'projections' | 'leaders'
 
+/** Collects what the code of a workflow has done, even if it catches the resulting error. */
+export interface WorkflowScope {
+  /** The step that is running, or `undefined` for the function itself. */
+  readonly step: string | undefined
+  /** The step that the function has asked for last. */
+  lastStep?: string
+  mistake?: string
+  abortCode?: string
+}
+
 /** Holds the context of the current operation. */
 export interface OperationContext {
   readonly trace: Trace
@@ -72,6 +82,8 @@ export interface OperationContext {
   readonly isTransfer?: boolean
   /** Set while a workflow performs a step. Outgoing requests carry it. */
   readonly workflowAttempt?: WorkflowAttempt
+  /** Set while a workflow's function or one of its steps runs. */
+  readonly workflowScope?: WorkflowScope
   /** Marks the response as degraded, because it may lack changes that are up to `ageMs` old. */
   readonly onStaleRead?: (ageMs: number) => void
 }

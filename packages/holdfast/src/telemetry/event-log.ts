@@ -60,7 +60,8 @@ export function toEventRecord(event: TelemetryEvent, timeMs: number): LogRecord 
 const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
   stuck: 'error',
   'step-failed': 'warn',
-  'signal-dropped': 'warn',
+  'event-dropped': 'warn',
+  'event-unmatched': 'info',
   compensating: 'info',
   compensated: 'info',
 }

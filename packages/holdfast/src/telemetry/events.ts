@@ -16,21 +16,24 @@ export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'
  */
 export type ReadReason = 'declared' | 'behind' | 'unavailable' | 'conflict' | 'no-position'
 
-/** What happened to a workflow. */
+/** The method with which a workflow's function has asked for a step. */
+export type StepKind = 'step' | 'transaction' | 'call' | 'sleep' | 'wait' | 'child' | 'fanOut'
+
+/** What happened to a run of a workflow. */
 export type WorkflowChange =
   | 'started'
   | 'step-started'
   | 'step-completed'
   | 'step-failed'
   | 'step-delayed'
-  | 'signaled'
-  | 'signal-unmatched'
-  | 'signal-dropped'
+  | 'event-received'
+  | 'event-unmatched'
+  | 'event-dropped'
   | 'compensating'
   | 'compensation-started'
   | 'step-compensated'
   | 'stuck'
-  | 'claim-lost'
+  | 'lease-lost'
   | 'repeated'
   | 'completed'
   | 'compensated'
@@ -186,8 +189,13 @@ export type TelemetryEvent =
       readonly workflow: string
       readonly id: string
       readonly change: WorkflowChange
-      /** The step's name and loop indexes, such as `reserve[2]`. */
       readonly step: string | undefined
+      readonly kind?: StepKind
+      /** The operation or the job that the step uses. */
+      readonly target?: string | undefined
+      /** Set if the step can be undone: the operation, or else `'function'`. */
+      readonly compensation?: string | undefined
+      readonly isPivot?: boolean | undefined
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
       readonly traceId: string | undefined

@@ -12,10 +12,12 @@ export {
   runWithPrincipal,
   type PublicClient,
   type OperationContext,
+  type WorkflowScope,
 } from './context.ts'
 export type {
   ReadReason,
   JobChange,
+  StepKind,
   WorkflowChange,
   TelemetryEvent,
   TelemetryListener,

@@ -110,7 +110,9 @@ export function createCheckout(bug?: Bug) {
   const shopService = service(shop, database, {
     uses: [api],
     workflows: [checkout],
-    handlers: { place: async ({ input, workflows }) => void (await workflows.start(checkout, input)) },
+    handlers: {
+      place: async ({ input, workflows }) => void (await workflows.start(checkout, input)),
+    },
   })
   return system('checkout', { services: [shopService, partnerService] })
 }

@@ -213,7 +213,9 @@ export function bankScenario(size: { accounts: number; deposits: number }): Scen
           expected.entries.toSorted(),
         )
       },
-      'each workflow has ended, and each of its steps has taken effect once': async ({ sql: read }) => {
+      'each workflow has ended, and each of its steps has taken effect once': async ({
+        sql: read,
+      }) => {
         const rows = await read('bank')`
           select id, status, cancel_reason is not null as is_canceled,
             (select string_agg(split_part(what, ' ', 1), ' ' order by version)

@@ -106,7 +106,10 @@ describe('the declaration of a sharded service', () => {
 
   test('needs a shard key for each workflow, and for each event that it waits for', () => {
     // @ts-expect-error -- shardBy is missing.
-    const withoutKey = workflow(api, database, { ...base, steps: (steps) => steps.sleep('rest', '1s') })
+    const withoutKey = workflow(api, database, {
+      ...base,
+      steps: (steps) => steps.sleep('rest', '1s'),
+    })
     const wait = { id: () => 'id', timeout: '1s' } as const
     const waiting = workflow(api, database, {
       ...base,

@@ -127,7 +127,8 @@ describe('a sharded service', () => {
       ).rows
     await waitUntil(
       'the workflow waits',
-      async () => (await source.query('select from hf.workflow where owner is null')).rowCount === 1,
+      async () =>
+        (await source.query('select from hf.workflow where owner is null')).rowCount === 1,
     )
 
     await rig.move(0, 'a', 'b')

@@ -23,7 +23,8 @@ const world = nodeWorld(httpNetwork())
 const connections = connectPostgres({ url })
 
 await openDatabase(connections, world).transaction({ timeoutMs: 50_000 }, async (tx) => {
-  for (const id of ['a', 'b', 'c', 'poison', 'x', 'y', 'z']) await startWorkflow(tx, declared, { id })
+  for (const id of ['a', 'b', 'c', 'poison', 'x', 'y', 'z'])
+    await startWorkflow(tx, declared, { id })
 })
 await assembleHost({
   service: instance,

@@ -12,7 +12,10 @@ import {
   nodeTimers,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { type Database, migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import { cancelWorkflow, retryWorkflow } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import {
+  cancelWorkflow,
+  retryWorkflow,
+} from '../../../../packages/holdfast/src/features/workflows/index.ts'
 import { measureWorkflows } from '../../../../packages/holdfast/src/features/workflows/measure.ts'
 import { purgeExpired } from '../../../../packages/holdfast/src/features/workflows/retention.ts'
 import { ScanBounds } from '../../../../packages/holdfast/src/features/workflows/scan-bounds.ts'
@@ -30,7 +33,10 @@ import { database as declaration, defaults, trips } from '../rig.ts'
 const FINISHED_WORKFLOWS = 3_000
 const LONG = { timeoutMs: 60_000 }
 
-const trip = workflow(trips, declaration, { ...defaults, steps: (steps) => steps.sleep('rest', '1h') })
+const trip = workflow(trips, declaration, {
+  ...defaults,
+  steps: (steps) => steps.sleep('rest', '1h'),
+})
 const limited: Workflow = { ...trip, concurrency: { ...trip.concurrency, maxPerKey: 2 } }
 const declared = service(trips, declaration, { workflows: [trip], handlers: { run: () => {} } })
 
@@ -104,7 +110,8 @@ async function open({ hasSnapshot = true, keys = 2 } = {}) {
   }
 }
 
-const idsOf = (claimed: readonly ClaimedWorkflow[]): string[] => claimed.map(({ id }) => id).toSorted()
+const idsOf = (claimed: readonly ClaimedWorkflow[]): string[] =>
+  claimed.map(({ id }) => id).toSorted()
 
 function checkpoint(next: Checkpoint['next'], stuckReason?: string): Checkpoint {
   const progress = { state: {}, version: 1, steps: [] }

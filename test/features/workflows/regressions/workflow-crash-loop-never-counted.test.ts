@@ -8,7 +8,10 @@ import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, defaults, eventually, WorkflowRig, trips } from '../rig.ts'
 
-const declared = workflow(trips, database, { ...defaults, steps: (steps) => steps.sleep('s', '1h') })
+const declared = workflow(trips, database, {
+  ...defaults,
+  steps: (steps) => steps.sleep('s', '1h'),
+})
 
 test('a workflow is parked after its sixth crash, and can be canceled', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)

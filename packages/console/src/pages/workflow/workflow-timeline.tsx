@@ -48,7 +48,10 @@ export function WorkflowTimeline({ workflow }: { workflow: WorkflowDetails }) {
   const { nowAtMs } = useStatus()
   const isFinished = ['completed', 'compensated', 'abandoned'].includes(workflow.status)
   const endAtMs = Math.max(workflow.updatedAtMs, isFinished ? 0 : nowAtMs)
-  const axis = { startAtMs: workflow.startedAtMs, lengthMs: Math.max(1, endAtMs - workflow.startedAtMs) }
+  const axis = {
+    startAtMs: workflow.startedAtMs,
+    lengthMs: Math.max(1, endAtMs - workflow.startedAtMs),
+  }
   const steps = workflow.steps.map((step) => toStepEntry(step, workflow, endAtMs))
   const compensations = [
     ...workflow.steps

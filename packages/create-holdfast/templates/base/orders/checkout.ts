@@ -1,5 +1,4 @@
 import { edge, workflow } from 'holdfast'
-import { z } from 'zod'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
 import { Order, orders } from './contract.ts'
@@ -16,22 +15,19 @@ export const toPayments = edge(payments, {
 /** Either completes every step or undoes those that ran, even across crashes and deploys. */
 export const checkout = workflow(orders, database, {
   name: 'checkout',
-  state: Order.extend({ totalCents: z.int().default(0) }),
+  input: Order,
   id: (order) => order.orderId,
-  steps: (steps) =>
-    steps
-      .call('reserve', toInventory.reserve, {
-        input: ({ state: { orderId, sku, quantity } }) => ({ orderId, sku, quantity }),
-        save: ({ output }) => ({ totalCents: output.totalCents }),
-        compensate: toInventory.release,
-      })
-      // Once the pivot has succeeded, nothing is undone, and later steps are retried until they succeed.
-      .pivot('charge', toPayments.charge, {
-        input: ({ state }) => ({ orderId: state.orderId, cents: state.totalCents }),
-      })
-      .local('confirm', async ({ tx, id }) => {
-        await setStatus(tx, id, 'confirmed', null)
-      }),
+  async run(w, { orderId, sku, quantity }) {
+    const { totalCents } = await w.call(
+      'reserve',
+      toInventory.reserve,
+      { orderId, sku, quantity },
+      { compensate: toInventory.release },
+    )
+    // Once the pivot has succeeded, nothing is undone, and later steps are retried until they succeed.
+    await w.call('charge', toPayments.charge, { orderId, cents: totalCents }, { pivot: true })
+    await w.transaction('confirm', ({ tx }) => setStatus(tx, orderId, 'confirmed', null))
+  },
   onCompensated: async ({ tx, id, failure }) => {
     await setStatus(tx, id, 'canceled', failure.code ?? failure.reason)
   },

@@ -30,7 +30,10 @@ export async function printDifferences(
     return buildMap(oldSystem, restrictAssumptions(oldSystem, assumptions))
   })
   const after = buildMap(system, assumptions)
-  const [differences, workflowConflicts] = [diffMaps(before, after), findWorkflowConflicts(before, after)]
+  const [differences, workflowConflicts] = [
+    diffMaps(before, after),
+    findWorkflowConflicts(before, after),
+  ]
   if (json) return printJson({ since: diff, differences, workflowConflicts })
   print(renderDifferences(differences, diff))
   if (workflowConflicts.length > 0) print(`\n${renderWorkflowConflicts(workflowConflicts)}`)

@@ -38,7 +38,9 @@ export async function printWorkflow(
     throw new HoldfastError('HF_USAGE', {
       detail: `${system.name} has ${workflow === undefined ? 'no' : 'more than one'} workflow '${name}'`,
       fix:
-        ids.length === 0 ? 'The system has no workflows.' : `Use one of: ${formatList(ids, ', ', 12)}.`,
+        ids.length === 0
+          ? 'The system has no workflows.'
+          : `Use one of: ${formatList(ids, ', ', 12)}.`,
     })
   }
   if (svg !== undefined) await writeOutputFile(svg, renderWorkflowSvg(workflow))

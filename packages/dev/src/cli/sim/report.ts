@@ -142,7 +142,13 @@ function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
   )
 }
 
-function printCoverage({ coverage, faultsFired, outcomes, workflows, jobs }: SimulationResult): void {
+function printCoverage({
+  coverage,
+  faultsFired,
+  outcomes,
+  workflows,
+  jobs,
+}: SimulationResult): void {
   printOutcomes(outcomes)
   print(
     `${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`,

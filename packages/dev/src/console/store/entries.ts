@@ -60,7 +60,11 @@ export function addEvent(storage: Storage, event: TimedEvent, instance: string):
     // An outage can affect thousands of workflows. One example per minute is enough.
     const key = `stuck ${service} ${workflow} ${floorTo(atMs, MINUTE_MS)}`
     if (storage.number('select 1 from entry where key = ?', key) === undefined)
-      addEntry(storage, { atMs, kind: 'workflow', severity: 'error', service, message, traceId }, key)
+      addEntry(
+        storage,
+        { atMs, kind: 'workflow', severity: 'error', service, message, traceId },
+        key,
+      )
   }
 }
 

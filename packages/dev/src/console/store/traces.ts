@@ -198,7 +198,10 @@ export function findFailedTraceId(
 }
 
 /** Returns up to 20 traces that contain steps of a workflow, oldest first. */
-export function findWorkflowTraceIds(storage: Storage, ...workflow: [string, string, string]): string[] {
+export function findWorkflowTraceIds(
+  storage: Storage,
+  ...workflow: [string, string, string]
+): string[] {
   const sql =
     'select trace_id as id from span where workflow = ? group by 1 order by min(start_at) limit 20'
   return storage.all<{ readonly id: string }>(sql, workflow.join(' ')).map(({ id }) => id)

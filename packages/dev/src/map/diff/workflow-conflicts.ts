@@ -4,7 +4,7 @@
  * The rules for steps and versions are those that a release applies at startup. At startup, a
  * release validates stored states. There are none here, so the two state schemas are compared.
  */
-import { definitionOf, findIncompatibilities, type Workflow } from 'holdfast/internal'
+import { type Workflow } from 'holdfast/internal'
 import { toJsonSchema } from '../json-schema.ts'
 import type { SystemMap } from '../system-map.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'
@@ -19,7 +19,10 @@ export interface WorkflowConflict {
 }
 
 /** Returns the changes that workflows started under `before` could not continue on under `after`. */
-export function findWorkflowConflicts(before: SystemMap, after: SystemMap): readonly WorkflowConflict[] {
+export function findWorkflowConflicts(
+  before: SystemMap,
+  after: SystemMap,
+): readonly WorkflowConflict[] {
   return before.graph.workflows.flatMap(({ id: workflow, declared }) => {
     const current = after.graph.workflows.find(({ id }) => id === workflow)?.declared
     const steps = findIncompatibilities(definitionOf(declared), current).map(

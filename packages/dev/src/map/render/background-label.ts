@@ -105,7 +105,10 @@ export function describeLimits(step: StepNode, workflow: WorkflowNode): readonly
 }
 
 /** Describes each layer that retries the compensation of a step. */
-export function describeCompensationLimits(step: StepNode, workflow: WorkflowNode): readonly string[] {
+export function describeCompensationLimits(
+  step: StepNode,
+  workflow: WorkflowNode,
+): readonly string[] {
   if (!('retry' in step)) return []
   const durable = describeDurableRetry(step.retry, workflow, false)
   if (step.kind !== 'call') return step.isCompensated ? [durable] : []

@@ -61,10 +61,18 @@ export function renderWorkflowMermaid(workflow: WorkflowNode): string {
 
 function workflowLines(workflow: WorkflowNode, id: string): readonly string[] {
   const mark = workflow.declared.repeatWhile === undefined ? '' : ' (repeats)'
-  return subgraph(id, `workflow ${workflow.name}${mark}`, sequenceLines(workflow.steps, id, workflow))
+  return subgraph(
+    id,
+    `workflow ${workflow.name}${mark}`,
+    sequenceLines(workflow.steps, id, workflow),
+  )
 }
 
-function sequenceLines(steps: readonly StepNode[], id: string, workflow: WorkflowNode): readonly string[] {
+function sequenceLines(
+  steps: readonly StepNode[],
+  id: string,
+  workflow: WorkflowNode,
+): readonly string[] {
   const order = steps.map((_, index) => `${id}_${index}`).join(' --> ')
   return [
     ...steps.flatMap((step, index) => stepLines(step, `${id}_${index}`, workflow)),
@@ -74,10 +82,16 @@ function sequenceLines(steps: readonly StepNode[], id: string, workflow: Workflo
 
 function stepLines(step: StepNode, id: string, workflow: WorkflowNode): readonly string[] {
   if ('branches' in step) {
-    const body = step.branches.flatMap((each, index) => sequenceLines(each, `${id}_${index}`, workflow))
+    const body = step.branches.flatMap((each, index) =>
+      sequenceLines(each, `${id}_${index}`, workflow),
+    )
     return subgraph(id, `${formatStepName(step)}: ${describeAction(step)}`, body)
   }
-  const text = label([formatStepName(step), describeAction(step), ...describeLimits(step, workflow)])
+  const text = label([
+    formatStepName(step),
+    describeAction(step),
+    ...describeLimits(step, workflow),
+  ])
   const isWaiting = step.kind === 'wait' || step.kind === 'sleep'
   const node = step.phase === 'pivot' ? `{{${text}}}` : isWaiting ? `([${text}])` : `[${text}]`
   const compensation = describeCompensation(step)

@@ -29,7 +29,10 @@ import {
 import { type Paint, plain, type Row, table } from './text-table.ts'
 
 /** Renders a workflow as a heading and one line for each step and compensation. */
-export function renderWorkflowText(workflow: WorkflowNode, paint: Paint = plain): readonly string[] {
+export function renderWorkflowText(
+  workflow: WorkflowNode,
+  paint: Paint = plain,
+): readonly string[] {
   const rows = stepRows(workflow.steps, '', { workflow, paint })
   const heading = `${workflow.id}  ${paint('faint', describeWorkflow(workflow).join('; '))}`
   return [heading, ...table(rows).map((line) => `  ${line}`)]

@@ -1,7 +1,7 @@
 /**
  * Describes what the background work of a service adds to one of its edges, for `holdfast explain`.
  */
-import { type EdgeOperation, flattenSteps, type Service } from 'holdfast/internal'
+import { type EdgeOperation, type Service } from 'holdfast/internal'
 import { buildBackgroundWork, findBackgroundCallers, listSteps } from '../background.ts'
 import { at } from '../lookup.ts'
 import {

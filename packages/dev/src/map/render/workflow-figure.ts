@@ -49,7 +49,9 @@ function drawSequence(steps: readonly StepNode[], workflow: WorkflowNode, pivot?
   const leaves = steps.filter((step) => !('branches' in step))
   const boxWidth = Math.max(0, ...leaves.map((step) => drawLines(stepText(step, workflow)).width))
   const figures = steps.map((step) =>
-    'branches' in step ? drawFrame(step, workflow) : drawStep(step, workflow, boxWidth + 2 * PADDING),
+    'branches' in step
+      ? drawFrame(step, workflow)
+      : drawStep(step, workflow, boxWidth + 2 * PADDING),
   )
   const note = drawLines([{ text: 'after the pivot: never compensated', style: 'declared' }])
   const noteX = ARROW_X + PADDING

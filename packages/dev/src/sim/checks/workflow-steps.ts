@@ -3,13 +3,10 @@
  */
 import {
   type CallStep,
-  flattenSteps,
   type Job,
   type LocalStep,
   ON_COMPENSATED,
-  REPEAT_WHILE,
   type Workflow,
-  stepJobName,
   type System,
 } from 'holdfast/internal'
 

@@ -307,7 +307,9 @@ export class Run {
     })
   }
 
-  #createWorkflowTester(tests: WorkflowTests = { steps: new Map(), cases: new Map() }): WorkflowTester {
+  #createWorkflowTester(
+    tests: WorkflowTests = { steps: new Map(), cases: new Map() },
+  ): WorkflowTester {
     return new WorkflowTester({
       seed: this.#seed,
       system: this.#system,

@@ -558,8 +558,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_WORKFLOW_INVALID: {
     effect: 'none',
     status: 500,
-    title: 'a value is not valid for its workflow',
-    fix: "Correct the value or the function that the message names. If the schema of the state changed, increase the workflow's `version` and add an `upcast` function.",
+    title: 'a value or a step is not valid for its workflow',
+    fix: "Correct what the message names. If the schema of the input changed, increase the workflow's `version` and add an `upcast` function.",
   },
   HF_MOVE_REFUSED: {
     effect: 'none',
@@ -576,26 +576,32 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_WORKFLOW_CONFLICT: {
     effect: 'none',
     status: 409,
-    title: 'the workflow was already started with another state or user',
-    fix: 'Use a new ID for each distinct workflow, and start the same ID only with the same state.',
+    title: 'the run was already started with another input or user',
+    fix: 'Use a new ID for each distinct run, and start the same ID only with the same input.',
   },
   HF_WORKFLOW_EVENTS_FULL: {
     effect: 'none',
     status: 500,
-    title: 'the workflow has too many unconsumed events',
-    fix: 'Make the events smaller, or start or unblock the workflow so that it consumes them. The event is retried and then dead-lettered.',
+    title: 'the run has too many events that no wait has taken',
+    fix: 'Send fewer or smaller events, or start or unblock the run so that it takes them. A declared event is retried and then dead-lettered.',
+  },
+  HF_WORKFLOW_STEP_FAILED: {
+    effect: 'unknown',
+    status: 500,
+    title: 'a step of a workflow has failed for good',
+    fix: "Let this error end the workflow's function, which compensates the run, or catch it to continue without the step.",
   },
   HF_WORKFLOW_STEP_TIMEOUT: {
     effect: 'none',
     status: 500,
-    title: 'a local workflow step exceeded its time limit',
-    fix: "Raise the step's `timeout`, which can be up to 60 seconds, or split its work into several steps.",
+    title: 'a step of a workflow exceeded its time limit',
+    fix: "Raise the step's `timeout`, which for a transaction can be up to 60 seconds, or split its work into several steps.",
   },
   HF_WORKFLOW_RELEASE_REFUSED: {
     effect: 'none',
     status: 500,
-    title: 'this release cannot continue workflows that are still running',
-    fix: 'Keep the step, workflow or upcaster until those workflows have finished; `if: () => false` keeps new workflows out of a step. To deploy anyway, pause them with `holdfast workflows pause`.',
+    title: 'this release cannot continue runs that have not ended',
+    fix: '`holdfast workflows check` lists them. Guard the change with `w.since`, or declare the new code under a new name and keep the old workflow until they have ended, or cancel them.',
   },
   HF_DECLARATION_INVALID: {
     effect: 'none',

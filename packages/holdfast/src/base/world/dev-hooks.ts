@@ -34,6 +34,10 @@ export interface BorrowedSession {
 interface RuntimeHooks {
   /** True while a debugger can pause the process. */
   isDebugging?: () => boolean
+  /** True if a workflow's function is discarded after each step, and continues from a replay. */
+  replaysEachStep?: () => boolean
+  /** True if a release that does not fit the stored runs parks them, instead of refusing to start. */
+  acceptsAnyRelease?: () => boolean
   onValues?: (span: SpanIds | undefined, values: ObservedValues) => void
   /** Runs while the code that issues a statement is still on the stack. */
   onQuery?: (statement: { readonly isApplication?: boolean | undefined }) => void

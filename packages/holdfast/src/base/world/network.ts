@@ -152,7 +152,8 @@ export interface Listener {
 export interface WorkflowAttempt {
   readonly workflow: string
   readonly id: string
-  /** The step's name and loop indexes, such as `reserve[2]`. */
-  readonly path: string
+  readonly step: string
+  /** False if the step's own function sends the request. */
+  readonly isCall: boolean
   readonly isCompensation: boolean
 }

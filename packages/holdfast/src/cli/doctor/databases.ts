@@ -165,7 +165,7 @@ async function checkServer(
     }),
     run('inbox', () => checkInbox(database, service)),
   ])
-  results.push(...(await checkWorkflows(database, service, features)))
+  results.push(...(await checkWorkflows(database, service)))
   const { tenancy } = service
   if (tenancy !== undefined)
     results.push(await run('tenancy', () => checkTenancy(database, tenancy.role)))

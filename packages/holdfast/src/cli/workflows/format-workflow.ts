@@ -4,8 +4,6 @@
  */
 import { escapeText } from '../../base/errors/index.ts'
 import {
-  describeFailingStep,
-  isCompensating,
   type WorkflowControl,
   type WorkflowDetails,
   type WorkflowSummary,
@@ -49,7 +47,8 @@ export function formatSummary(workflow: InService<WorkflowSummary>): string {
     const label = isOverrideText(step.lastError ?? '') ? 'held' : 'failing'
     lines.push(`${paint('yellow', label)}  ${escapeText(`${description}: ${step.lastError}`)}`)
   }
-  if (isPaused && lines.length > 1) lines.push('Nothing is retried until `holdfast workflows resume`.')
+  if (isPaused && lines.length > 1)
+    lines.push('Nothing is retried until `holdfast workflows resume`.')
   return lines.join('\n    ')
 }
 

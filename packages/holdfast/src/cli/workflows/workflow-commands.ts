@@ -35,7 +35,10 @@ export function addWorkflowCommands(parent: Command): void {
         .default('unfinished'),
     )
     .option('--name <name>', "only this workflow, such as 'checkout' or 'orders:checkout'")
-    .option('--key <key>', 'only workflows with this concurrency key, which by default is the tenant')
+    .option(
+      '--key <key>',
+      'only workflows with this concurrency key, which by default is the tenant',
+    )
     .option('--limit <count>', 'the most workflows to list for each service', parseCount, 100)
     .option('--after <id>', 'continue after this ID; needs --name')
     .option(...JSON_OPTION)
@@ -47,7 +50,9 @@ export function addWorkflowCommands(parent: Command): void {
     .argument('<id>', "such as 'o1', or '@acme/o1' for the tenant acme")
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
-    .action(async (name, id, folder, options) => (await workflows()).runShow(name, id, folder, options))
+    .action(async (name, id, folder, options) =>
+      (await workflows()).runShow(name, id, folder, options),
+    )
   addSelection(addChange(parent, 'retry', '[id]'), UNFINISHED)
     .description('retry the failing steps or compensations of a workflow now')
     .addOption(
@@ -65,7 +70,9 @@ export function addWorkflowCommands(parent: Command): void {
       (await workflows()).runCancel(name, command.args.slice(1), options),
     )
   addChange(parent, 'abandon', '<id>')
-    .description('end a workflow for good, without running or undoing any more steps; needs --reason')
+    .description(
+      'end a workflow for good, without running or undoing any more steps; needs --reason',
+    )
     .action(async (name, id, folder, options) =>
       (await workflows()).runAbandon(name, id, folder, options),
     )

@@ -107,7 +107,8 @@ export async function runRetry(
   })
   const steps = failing.map(({ path }) => path)
   const compensations = failing.filter((each) => each.isCompensation).map(({ path }) => path)
-  if (options.json) return printJson({ ...workflow, id, steps, compensations, assumed: assume ?? null })
+  if (options.json)
+    return printJson({ ...workflow, id, steps, compensations, assumed: assume ?? null })
   const subjects = failing.map(({ path, isCompensation }) =>
     isCompensation ? `the compensation of ${path}` : path,
   )
@@ -157,7 +158,8 @@ async function changeAll(
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
   const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
   const { workflows } = await runOnService(system, service, 'workflows.search', filter)
-  if (workflows.length > COUNT_MAX) throw usage(`over ${COUNT_MAX} workflows match. Narrow the filter`)
+  if (workflows.length > COUNT_MAX)
+    throw usage(`over ${COUNT_MAX} workflows match. Narrow the filter`)
   const workflow = { service: service.name, name }
   const results: { id: string; outcome: string }[] = []
   await withOperations(system, service, async (run) => {
@@ -211,7 +213,10 @@ export async function runSetPaused(
   const parameters = { id, all, ...authorOf(options) }
   const [workflow, result] = isPaused
     ? await runOnWorkflow({ folder, given }, options, 'workflows.pause', parameters)
-    : await runOnWorkflow({ folder, given }, options, 'workflows.resume', { ...parameters, concurrency })
+    : await runOnWorkflow({ folder, given }, options, 'workflows.resume', {
+        ...parameters,
+        concurrency,
+      })
   const control = { ...workflow, isPaused, maxConcurrency: concurrency ?? null }
   if (options.json) return printJson({ ...control, id: id ?? null })
   if (id === undefined) return print(formatControl(control))
@@ -245,7 +250,12 @@ async function findWorkflow(
     (service) =>
       given.startsWith(`${service.name}:`) || service.workflows.some(({ name }) => name === given),
   )
-  const found = await runOnEachService(system, 'workflows.names', {}, others.length > 0 ? {} : { only })
+  const found = await runOnEachService(
+    system,
+    'workflows.names',
+    {},
+    others.length > 0 ? {} : { only },
+  )
   const known = found.flatMap(({ service, result }) => result.map((name) => ({ service, name })))
   const matches = known.filter(({ service, name }) => isGiven(service, name))
   if (matches[0] !== undefined && matches.length === 1) return matches[0]

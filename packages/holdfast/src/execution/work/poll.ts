@@ -136,12 +136,12 @@ const isAmongSql = (rows: string): string =>
 const endOfFull = (batch: string): string =>
   `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
 
-const purgeSql = ({ table, isNeededSql }: WorkTable): string => `
+const purgeSql = ({ table, isNeededSql, onDeletedSql = 'null' }: WorkTable): string => `
   with items as (${expiredSql(table, IS_OWNED, `ctid, expires_at, ${isNeededSql} as is_needed`)}),
     starts as (${expiredSql(`${table}_start`, `count > 0 and ${IS_OWNED}`, 'ctid, expires_at')}),
     breakers as (delete from hf.${table}_breaker where ctid = any(array(${expiredSql(`${table}_breaker`, 'failures > 0', 'ctid')}))),
     kept as (update hf.${table} set expires_at = now() + interval '1 day' where ${isAmongSql('items where is_needed')}),
-    deleted_items as (delete from hf.${table} where ${isAmongSql('items where is_needed is not true')}),
+    deleted_items as (delete from hf.${table} where ${isAmongSql('items where is_needed is not true')} returning ${onDeletedSql}),
     deleted_starts as (delete from hf.${table}_start where ${isAmongSql('starts')})
   select ${epochMs(`least(${endOfFull('items')}, ${endOfFull('starts')})`)} as "nextMs"`
 

@@ -73,7 +73,7 @@ export function afterFence(state: RetryState): Release {
 }
 
 /** Parks an item that this release cannot read. It is offered again, because another release may. */
-export function park(state: RetryState, cause: unknown): Release {
+export function park(state: Pick<RetryState, 'retryingMs' | 'jitter'>, cause: unknown): Release {
   return {
     status: 'parked',
     due: { inMs: state.jitter * recheckMs(state) },
@@ -82,6 +82,6 @@ export function park(state: RetryState, cause: unknown): Release {
 }
 
 /** Waiting for as long as the problem has lasted doubles the delay without a counter. */
-function recheckMs({ retryingMs }: RetryState): number {
+function recheckMs({ retryingMs }: Pick<RetryState, 'retryingMs'>): number {
   return Math.min(Math.max(FIRST_RETRY_MS, retryingMs), RECHECK_MS_MAX)
 }

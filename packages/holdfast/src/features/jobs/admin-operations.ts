@@ -108,7 +108,7 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
     return usage(`${subject}: its status or its shard was changing`, 'Try again.')
   if (action === 'retry' && status === 'failed' && parent !== null)
     return usage(
-      `${subject}: its workflow '${parent.name}' with the ID '${parent.id}' may have been compensated`,
+      `${subject}: its run of '${parent.name}' with the ID '${parent.runId}' may have been compensated`,
       'Run `holdfast workflows retry` for that workflow.',
     )
   if (action === 'retry' && status === 'failed')

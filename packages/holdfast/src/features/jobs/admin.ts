@@ -85,7 +85,7 @@ const IS_STUCK = isStuckSql('job', '$6')
 const COOLDOWN_END = cooldownEndSql('job', '$6')
 const IS_BREAKER_OPEN = `(status in ('scheduled', 'ready') and ${COOLDOWN_END} is not null)`
 
-const MATCHES = `($1::text is null or name = $1) and ($2::uuid is null or id = $2)
+const MATCHES = `run_id is null and ($1::text is null or name = $1) and ($2::uuid is null or id = $2)
   and ($3::text is null or status = $3 or $3 = 'stuck' and ${IS_STUCK}) and ($4::text is null or account = $4)
   and ($5::text is null or strpos(error, $5) > 0) and (expires_at <= now()) is not true and ${isOwnedSql()}`
 

@@ -14,6 +14,9 @@ import {
 import type { Job } from '../../model/index.ts'
 import { JOB_TABLE } from './worker.ts'
 
+/** A simulation waits for this many cycles of a run that calls `again`. */
+const CYCLES_AWAITED = 3
+
 /** Returns the SQL for the time from which a scope has fewer than `max` starts, or for null. */
 function selectWindowEnd(scope: string, max: number): string {
   if (max === Infinity) return 'null::timestamptz'
@@ -61,10 +64,11 @@ export const JOB_DUE_WORK: DueWork = {
     const isLeftOut = `(bucket = ${SERVICE_BUCKET} and (status = 'scheduled' or name <> all('{${names}}')))`
     return `
       with running as materialized (select name from hf.job where status = 'running')
-      select concat('job ', name, ' ', id) as name, 1 as timers, error as detail,
+      select coalesce(replace(name, ':', ' ') || ' ' || run_id, concat('job ', name, ' ', id)) as name, 1 as timers, error as detail,
         greatest(wake_at, rate_end, ${selectRoundedRetry(jobs)}) as due_at,
         status = 'blocked' as is_awaited, case when status = 'running' then id end as running_job,
-        'workflow ' || (parent->>'name') || ' ' || (parent->>'id') as parent
+        replace(parent->>'name', ':', ' ') || ' ' || (parent->>'runId') as parent,
+        run_id is not null and (checkpoint->>'cycle')::int >= ${CYCLES_AWAITED} and checkpoint->'failure' is null and error is null as is_endless
       from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
       where expires_at is null and ${isOwnedSql()} and not ${isLeftOut} and (status <> 'ready' or rate_end is not null
         or not exists (select from running where running.name = job.name or job.crashes > 1))

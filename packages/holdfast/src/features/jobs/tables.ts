@@ -2,12 +2,31 @@
  * The tables in which jobs are stored.
  */
 import { BUCKET_COLUMN, type Migration, WORK_COLUMNS, workTablesSql } from '../../db/index.ts'
+import { CRASHES_PARKED } from '../../execution/work/index.ts'
 
 /** The SQLSTATE that `hf.assert_job_held` raises. */
 export const NOT_HELD_SQLSTATE = 'HF0J1'
 
 /** True for a job that has its unique key: the one that has started, or the one that follows it. */
 export const HAS_UNIQUE_KEY = 'unique_key is not null and expires_at is null'
+
+/** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
+export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
+
+const childStateSql = (
+  row: string,
+): string => `(case when ${row}expires_at is null then (${row}is_canceled or ${row}cancel_reason is not null)::int
+  when ${row}status = 'completed' and ${row}error is null then ${CHILD_STATES.completed} else ${CHILD_STATES.failed} end)`
+
+/** What a parent needs to know about a child. */
+export const CHILD_STATE_SQL: string = childStateSql('')
+
+/** Returns the assignments that tell the run `job` of a change, and make it ready if it waits or may be unparked. */
+export function wakeSql(mayUnpark: string = `job.crashes < ${CRASHES_PARKED}`): string {
+  const isWaiting = `job.status = 'scheduled' or job.status = 'parked' and ${mayUnpark}`
+  return `wakes = job.wakes + 1, status = case when ${isWaiting} then 'ready' else job.status end,
+    wake_at = case when ${isWaiting} then clock_timestamp() else job.wake_at end`
+}
 
 const INITIAL = `
 create table hf.job (${WORK_COLUMNS},
@@ -18,12 +37,20 @@ create table hf.job (${WORK_COLUMNS},
   checkpoint     json,
   result         json,
   final_error    text,
-  commits        int not null default 0
+  commits        int not null default 0,
+  run_id         text collate "C",
+  wakes          int not null default 0,
+  cancel_reason  text
 );
 ${workTablesSql('job')}
 create unique index job_unique on hf.job (unique_key, (started_at is null)) where ${HAS_UNIQUE_KEY};
 create index job_history on hf.job (unique_key, enqueued_at) where unique_key is not null and enqueued_at is not null;
-comment on table  hf.job             is 'One row per job, until its retention ends';
+create index job_run on hf.job (name, run_id) where run_id is not null;
+create index job_child on hf.job ((parent->>'key'), ${CHILD_STATE_SQL}, enqueued_at) where parent is not null;
+comment on table  hf.job             is 'One row per job or run of a workflow, until its retention ends';
+comment on column hf.job.run_id      is 'The ID of a run, with its tenant. Its status is unmatched while events have arrived but it has not started';
+comment on column hf.job.wakes       is 'Counts the events, cancellations and ended children of a run, so that its worker cannot overlook one';
+comment on column hf.job.cancel_reason is 'Asks a run to compensate. In contrast, is_canceled abandons it';
 comment on column hf.job.unique_key  is 'Hash of the unique key and its scope';
 comment on column hf.job.context     is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
 comment on column hf.job.parent      is 'The step of a workflow that waits for the job';
@@ -64,19 +91,31 @@ begin
   end if;
 end $$;
 
--- The feature that gives a job a parent defines hf.is_parent_open and hf.wake_parent.
-create function hf.is_job_needed(parent jsonb) returns boolean language plpgsql stable strict as $$
+-- Only a database with the tables of workflows has runs.
+create function hf.delete_run(deleted uuid) returns void language plpgsql set enable_seqscan = off as $$
 begin
-  return hf.is_parent_open(parent);
+  delete from hf.workflow_step where run = deleted;
+  delete from hf.workflow_event where run = deleted;
+  delete from hf.workflow_output where run = deleted;
 end $$;
 
-create function hf.end_child_job() returns trigger language plpgsql as $$
+-- True while a parent can still read or compensate its children. A completed one can if its own parent can.
+create function hf.is_job_needed(given jsonb) returns boolean language plpgsql stable strict set enable_seqscan = off as $$
 begin
-  perform hf.wake_parent(new.parent);
+  return exists (
+    select from hf.job where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
+      and checkpoint->>'cycle' = given->>'cycle' and (expires_at is null or ${CHILD_STATE_SQL} = ${CHILD_STATES.completed} and hf.is_job_needed(parent)));
+end $$;
+
+create function hf.end_child_job() returns trigger language plpgsql set enable_seqscan = off as $$
+begin
+  update hf.job as job set ${wakeSql()}
+  where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
   return null;
 end $$;
 create trigger job_ended after update of expires_at on hf.job for each row
-  when (new.parent is not null and new.expires_at is not null and old.expires_at is null)
+  when (new.parent is not null and new.expires_at is not null and old.expires_at is null
+    and (new.parent->>'wakes' = 'always' or new.parent->>'wakes' = 'on-failure' and ${childStateSql('new.')} = ${CHILD_STATES.failed}))
   execute function hf.end_child_job();
 `
 

@@ -79,7 +79,14 @@ const JOB_CHANGES = [
   'canceled',
 ]
 
-const WORKFLOW_CHANGES = ['started', 'step-failed', 'compensating', 'stuck', 'completed', 'compensated']
+const WORKFLOW_CHANGES = [
+  'started',
+  'step-failed',
+  'compensating',
+  'stuck',
+  'completed',
+  'compensated',
+]
 
 /** Identifies one event on one edge. */
 export function routeKey(edge: string, event: string): string {
@@ -116,7 +123,11 @@ export function createSeries(system: System, service: Service, sink: MetricSink)
     calls: createCallSeries(service, factory),
     ...createEventSeries(system, service, factory),
     jobs: new Map(service.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
-    workflows: families('workflowChanges', ['workflow', namesOf(service.workflows)], ['change', WORKFLOW_CHANGES]),
+    workflows: families(
+      'workflowChanges',
+      ['workflow', namesOf(service.workflows)],
+      ['change', WORKFLOW_CHANGES],
+    ),
     leases: families(
       'leaseChanges',
       ['lease', leases],

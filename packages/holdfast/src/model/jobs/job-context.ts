@@ -18,9 +18,28 @@ export interface JobTransactionOptions {
   readonly timeout?: Duration
 }
 
-/** What a job and a workflow's `run` step both receive. `Extra` is added to the context of a transaction. */
-export interface AttemptScope<C extends Contract, Tx, Result, Extra = unknown>
-  extends BasePrepareContext<Tx>, PrincipalContext<C> {
+/** Saves the point from which the next attempt resumes. */
+export interface CheckpointSaver<Checkpoint> {
+  /**
+   * Replaces the checkpoint. The `saveCheckpoint` of a `transaction` commits with its writes.
+   *
+   * @throws HF_JOB_INVALID if the value does not match the job's `checkpoint` schema.
+   */
+  readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>
+}
+
+/** The context of a job's function. It holds no transaction. */
+export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
+  extends BasePrepareContext<Tx>, PrincipalContext<C>, CheckpointSaver<Checkpoint> {
+  readonly id: string
+  /** The input, as parsed by the job's schema. */
+  readonly input: Input
+  /** The time for which a schedule has enqueued the job, if one has. */
+  readonly slot: Date | undefined
+  /** What an earlier attempt has saved last, if anything. */
+  readonly checkpoint: Checkpoint | undefined
+  /** Return this to fail the job without further attempts. */
+  readonly fail: (reason: string) => JobEnding
   /** Starts at 1, and increases after each failure. A crash, a shutdown or `retryAfter` is not one. */
   readonly attempt: number
   /** A UUID that is the same in every attempt. Pass it to an SDK, with a suffix for each of several calls. */
@@ -36,7 +55,7 @@ export interface AttemptScope<C extends Contract, Tx, Result, Extra = unknown>
    * @throws HF_JOB_INTERRUPTED (effect none) if this attempt is over; HF_DB_*
    */
   readonly transaction: <T>(
-    work: (context: TransactionContext<C, Tx> & Extra) => T | PromiseLike<T>,
+    work: (context: TransactionContext<C, Tx> & CheckpointSaver<Checkpoint>) => T | PromiseLike<T>,
     options?: JobTransactionOptions,
   ) => Promise<T>
   /** Return this to commit the writes, the events and the result of `work` together, exactly once. */
@@ -46,28 +65,4 @@ export interface AttemptScope<C extends Contract, Tx, Result, Extra = unknown>
   ) => JobEnding
   /** Return this to run again after a duration or at a time, as a `Retry-After` header asks. */
   readonly retryAfter: (delay: Duration | Date) => JobEnding
-}
-
-/** Saves the point from which the next attempt resumes. */
-export interface CheckpointSaver<Checkpoint> {
-  /**
-   * Replaces the checkpoint. The `saveCheckpoint` of a `transaction` commits with its writes.
-   *
-   * @throws HF_JOB_INVALID if the value does not match the job's `checkpoint` schema.
-   */
-  readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>
-}
-
-/** The context of a job's function. It holds no transaction. */
-export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
-  extends AttemptScope<C, Tx, Result, CheckpointSaver<Checkpoint>>, CheckpointSaver<Checkpoint> {
-  readonly id: string
-  /** The input, as parsed by the job's schema. */
-  readonly input: Input
-  /** The time for which a schedule has enqueued the job, if one has. */
-  readonly slot: Date | undefined
-  /** What an earlier attempt has saved last, if anything. */
-  readonly checkpoint: Checkpoint | undefined
-  /** Return this to fail the job without further attempts. */
-  readonly fail: (reason: string) => JobEnding
 }

@@ -103,7 +103,7 @@ export interface Job<Input = never, Result = unknown>
   readonly version: number
   readonly upcast: Upcasters
   readonly shardBy?: ShardKeyFunction | undefined
-  /** Set if it runs a step of this workflow. Its name is then `WORKFLOW/STEP` or `WORKFLOW/STEP/compensate`. */
+  /** Set if it stands for the runs of this workflow. Its name is then `workflow:NAME`. */
   readonly workflow?: string
   /** Set if it runs the slots of this schedule. Its name is then `@SCHEDULE`. */
   readonly schedule?: Schedule
@@ -188,15 +188,15 @@ export function job<
     shardBy: (options as Pick<Job, 'shardBy'>).shardBy,
     location: findCallerLocation(),
   }
-  const problem = findProblem(declared) ?? checkVersions(version, upcast, 'an input')
+  const problem = findJobProblem(declared) ?? checkVersions(version, upcast, 'an input')
   if (problem !== undefined) throw invalidDeclaration(where, problem)
   return deepFreeze(declared)
 }
 
-/** Returns the name of a job in telemetry, such as `reports#export`, or that of its workflow's step or its schedule. */
+/** Returns the name of a job in telemetry, such as `reports#export`, or that of its workflow or its schedule. */
 export function jobOperation({ service, name, workflow, schedule }: Job): string {
   if (schedule !== undefined) return scheduleOperation(service, schedule.name)
-  return `${service}${workflow === undefined ? '#' : ':'}${name}`
+  return workflow === undefined ? `${service}#${name}` : `${service}:${workflow}`
 }
 
 /** Checks a service's `jobs`. @throws HF_DECLARATION_INVALID */
@@ -210,7 +210,8 @@ export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
   }
 }
 
-function findProblem(declared: Job): string | undefined {
+/** Checks the name, the schemas, the functions and the limits. */
+export function findJobProblem(declared: Job): string | undefined {
   const { name, input, result = input, checkpoint = input, run, key, concurrency, rate } = declared
   if (typeof name !== 'string' || !NAME_PATTERN.test(name))
     return `the name must match ${NAME_PATTERN.source}`

@@ -31,7 +31,9 @@ export interface ScatterGatherOptions<PrepareCtx, Row, Context, Result> {
   readonly scatter: (context: ScatterContext<PrepareCtx>) => Promise<readonly Row[]>
   /** Builds the output from the rows of all shards, which are in no particular order. */
   readonly gather: (
-    context: Omit<Context, 'tx' | 'workflows' | 'streams' | 'projections'> & { readonly rows: Row[] },
+    context: Omit<Context, 'tx' | 'workflows' | 'streams' | 'projections'> & {
+      readonly rows: Row[]
+    },
   ) => Promise<Result> | Result
 }
 

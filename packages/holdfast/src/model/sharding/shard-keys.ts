@@ -7,7 +7,7 @@ import type { Job } from '../jobs/job.ts'
 import { invalidDeclaration } from '../options.ts'
 import { declaresRecords } from '../reconciliation/record-queries.ts'
 import { isScatterGather } from './scatter-gather.ts'
-import { type Workflow, workflowSignals } from '../workflows/workflow.ts'
+import { eventSourcesOf, type Workflow } from '../workflows/workflow.ts'
 import type { ShardKeyFunction } from './sharding-options.ts'
 import type { Subscription } from '../subscription.ts'
 
@@ -30,16 +30,10 @@ export function assertShardKeys(where: string, service: EntryPoints): void {
   if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
 }
 
-function findUnused({
-  shardBy,
-  subscriptions,
-  workflows,
-  jobs,
-  handlers,
-}: EntryPoints): readonly string[] {
+function findUnused({ shardBy, subscriptions, jobs, handlers }: EntryPoints): readonly string[] {
   const isUsed =
     shardBy !== undefined ||
-    [...subscriptions, ...workflows, ...jobs].some((each) => each.shardBy !== undefined) ||
+    [...subscriptions, ...jobs].some((each) => each.shardBy !== undefined) ||
     Object.values(handlers).some(isScatterGather)
   return isUsed ? ['shardBy and scatterGather need a database that is declared with sharded()'] : []
 }
@@ -57,18 +51,17 @@ function findMissing(service: EntryPoints): readonly string[] {
       .map(({ event }) => `the subscription to '${event.contract}.${event.name}' needs shardBy`),
     ...service.jobs
       .filter(
-        (each) => (each.workflow ?? each.schedule) === undefined && typeof each.shardBy !== 'function',
+        (each) =>
+          (each.workflow ?? each.schedule) === undefined && typeof each.shardBy !== 'function',
       )
       .map(({ name }) => `job '${name}' needs shardBy`),
     ...workflows
-      .filter((each) => typeof each.shardBy !== 'function')
+      .filter(({ job }) => typeof job.shardBy !== 'function')
       .map(({ name }) => `workflow '${name}' needs shardBy`),
     ...workflows
-      .flatMap(workflowSignals)
+      .flatMap(eventSourcesOf)
       .filter((each) => each.shardBy === undefined)
-      .map(
-        ({ event }) => `the step that waits for '${event.contract}.${event.name}' needs shardBy`,
-      ),
+      .map(({ event }) => `on(${event.contract}.${event.name}) needs shardBy`),
   ]
 }
 

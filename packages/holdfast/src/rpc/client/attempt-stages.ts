@@ -138,7 +138,8 @@ async function enqueueOrReject(
   if (await waitForSlot(runtime, slots, call)) return undefined
   const { queueMax } = runtime.reference.policy.edge.bulkhead
   const limit = `the limit of ${slots.inFlightMax} calls in flight and ${queueMax} queued`
-  const owner = slots === runtime.upstream.bulkhead ? '' : ' for the workflows of one tenant or user'
+  const owner =
+    slots === runtime.upstream.bulkhead ? '' : ' for the workflows of one tenant or user'
   const detail = `${limit}${owner} was reached`
   return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
 }

@@ -17,7 +17,7 @@
  *   D5. A call from a process to itself sets no deadline. It comes from a job, whose other calls
  *       have the same trace ID and are not caused by that request.
  */
-import { header, workflowOperations, type System, EVENTS_PATH } from 'holdfast/internal'
+import { header, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../operations.ts'
 import { findDeclaredEdges } from './declared-edges.ts'
 import {

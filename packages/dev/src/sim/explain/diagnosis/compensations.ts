@@ -1,7 +1,7 @@
 /**
  * Finds an effect of a workflow step that its compensation has left in place.
  */
-import { stepJobName } from 'holdfast/internal'
+import {} from 'holdfast/internal'
 import { at, type Evidence, type Finding, isAccepted, lookAt, quote } from './evidence.ts'
 import type { Effect, History, Statement } from './history.ts'
 
@@ -92,7 +92,8 @@ function listCheckedEffects(
   const ids = new Set(
     jobs
       .filter(
-        (each) => each.traceId === traceId && each.job?.startsWith(stepJobName(workflow, '', false)),
+        (each) =>
+          each.traceId === traceId && each.job?.startsWith(stepJobName(workflow, '', false)),
       )
       .map(({ id }) => id),
   )

@@ -4,7 +4,12 @@
  * The edge may send several requests in one attempt. A fault applies to all of them, so that it
  * reaches the workflow instead of being absorbed by the edge's retries.
  */
-import { type CallStep, readProblem, type WorkflowAttempt, type WireResponse } from 'holdfast/internal'
+import {
+  type CallStep,
+  readProblem,
+  type WorkflowAttempt,
+  type WireResponse,
+} from 'holdfast/internal'
 import type { Interception, RequestControls } from '../../network/interception.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import { FAULTS, refuseWith, type TestedStep } from './cases.ts'
@@ -93,7 +98,9 @@ export class CallAttempt {
     if (workflow.tryInject(tested, FAULTS.holdCall)) return 'hold'
     if (workflow.tryInject(tested, FAULTS.crashBefore)) return 'crash-before'
     if (workflow.tryInject(tested, FAULTS.crashAfter)) return 'crash-after'
-    return workflow.tryLoseResponses(tested, FAULTS.loseResponse, worker) ? 'lose-response' : 'deliver'
+    return workflow.tryLoseResponses(tested, FAULTS.loseResponse, worker)
+      ? 'lose-response'
+      : 'deliver'
   }
 
   #send(controls: RequestControls, key: KeyState, isHeld: boolean): void {

@@ -84,7 +84,10 @@ interface CaseOptions extends AllowOptions {
 }
 
 /** Works out the cases of all workflows. */
-export async function prepareWorkflowTests(system: System, options: CaseOptions): Promise<WorkflowTests> {
+export async function prepareWorkflowTests(
+  system: System,
+  options: CaseOptions,
+): Promise<WorkflowTests> {
   const steps = await Promise.all(
     listDeclaredSteps(system).map(async (declared): Promise<TestedStep> => {
       const { step } = declared
@@ -181,7 +184,8 @@ function explainInapplicable(
     if (step.phase === 'pivot') return 'the step is the pivot'
     if (step.phase === 'after-pivot') return 'the step is after the pivot'
     if (step.compensation === undefined) return 'the step has no compensation'
-    if (step.kind === 'local' && workflow.steps.at(-1) === step) return 'the step completes the workflow'
+    if (step.kind === 'local' && workflow.steps.at(-1) === step)
+      return 'the step completes the workflow'
   }
   if (step.kind === 'local') return needsRequest(name) ? 'the step is local' : undefined
   if (name === 'business-error' && Object.keys(step.operation.operation.refuses).length === 0)

@@ -61,7 +61,9 @@ export class WorkflowCoverageCounter {
 }
 
 /** Adds up the coverage of several runs. */
-export function sumWorkflowCoverage(rows: readonly WorkflowStepCoverage[]): readonly WorkflowStepCoverage[] {
+export function sumWorkflowCoverage(
+  rows: readonly WorkflowStepCoverage[],
+): readonly WorkflowStepCoverage[] {
   const byStep = Map.groupBy(rows, ({ workflow, step }) => `${workflow}/${step}`)
   return [...byStep.values()].map((own) => own.reduce(addRows))
 }

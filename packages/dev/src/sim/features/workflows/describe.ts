@@ -4,7 +4,8 @@
 import type { TraceStep } from '../../kernel/trace.ts'
 
 const WORKFLOW_FAULT = /^(workflow-[a-z-]+):([^/]+)\/([^ #]+) ?([^#]*)#\d+$/
-const WORKFLOW_EVENT = /type=workflow workflow=(\S+) id=(.*?) change=(\S+) step=(\S+) detail=(.*) traceId=/s
+const WORKFLOW_EVENT =
+  /type=workflow workflow=(\S+) id=(.*?) change=(\S+) step=(\S+) detail=(.*) traceId=/s
 
 /** Describes a fault that was directed at a workflow, or returns `undefined` for any other fault. */
 export function describeWorkflowFault(fault: string): string | undefined {
@@ -45,8 +46,11 @@ export function summarizeWorkflow(
   const [, , name = ''] = WORKFLOW_FAULT.exec(fault) ?? []
   const ordinal = Number(fault.slice(fault.lastIndexOf('#') + 1))
   const changes = steps.flatMap(({ kind, detail }) => {
-    const [, workflow, id, change, step] = (kind === 'telemetry' && WORKFLOW_EVENT.exec(detail)) || []
-    return name.endsWith(`:${workflow}`) && change !== 'signal-unmatched' ? [{ id, change, step }] : []
+    const [, workflow, id, change, step] =
+      (kind === 'telemetry' && WORKFLOW_EVENT.exec(detail)) || []
+    return name.endsWith(`:${workflow}`) && change !== 'signal-unmatched'
+      ? [{ id, change, step }]
+      : []
   })
   const id = [...new Set(changes.map((each) => each.id))][ordinal]
   const list = (change: string): string =>

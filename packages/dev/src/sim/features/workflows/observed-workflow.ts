@@ -6,7 +6,7 @@
  *   S2. A fault changes only what the outside world could change: a message, a process, or the
  *       request to cancel or retry that an operator can make at any time.
  */
-import { buildSimulatedCancel, openDatabase, SIMULATED_RETRY } from 'holdfast/internal'
+import { openDatabase } from 'holdfast/internal'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'

@@ -19,7 +19,11 @@ import type { SimulatedFeature } from '../simulated-feature.ts'
 import { CallAttempt, type KeyState } from './call-attempt.ts'
 import { chooseFaults, FAULTS, type WorkflowTests, type TestedStep } from './cases.ts'
 import { WorkflowCoverageCounter, type WorkflowStepCoverage } from './coverage.ts'
-import { type DeclaredStep, listDeclaredSteps, withoutIndexes } from '../../checks/workflow-steps.ts'
+import {
+  type DeclaredStep,
+  listDeclaredSteps,
+  withoutIndexes,
+} from '../../checks/workflow-steps.ts'
 import { checkStuckReason, type WorkflowProblem } from './history.ts'
 import { ObservedWorkflow, type WorkflowRunContext } from './observed-workflow.ts'
 
@@ -62,7 +66,8 @@ export class WorkflowTester implements SimulatedFeature {
       coverage: new WorkflowCoverageCounter(),
       canInject: () => !this.#isFinished,
       report: (workflow, problem) => {
-        const isReliable = !this.#hasLostCommits && !this.#uncheckedWorkflows.has(workflow.identity.name)
+        const isReliable =
+          !this.#hasLostCommits && !this.#uncheckedWorkflows.has(workflow.identity.name)
         if (isReliable) this.#report(workflow, problem)
       },
     }
@@ -174,7 +179,8 @@ export class WorkflowTester implements SimulatedFeature {
   }
 
   #onStuck(workflow: ObservedWorkflow, event: WorkflowEvent, reason: string): void {
-    if (PARKED_BY_CRASHES.test(reason) && workflow.retryAfterCrashes(event.service, event.workflow)) return
+    if (PARKED_BY_CRASHES.test(reason) && workflow.retryAfterCrashes(event.service, event.workflow))
+      return
     this.#report(workflow, checkStuckReason(reason))
   }
 
@@ -195,7 +201,10 @@ function onLocalStep(
   if (!(worker instanceof Incarnation)) return
   if (change === 'step-started' && workflow.tryInject(tested, FAULTS.crashBefore))
     workflow.crash(worker, tested, 'crash-before')
-  if (change === 'compensation-started' && workflow.tryInject(tested, FAULTS.crashBeforeCompensation))
+  if (
+    change === 'compensation-started' &&
+    workflow.tryInject(tested, FAULTS.crashBeforeCompensation)
+  )
     workflow.crash(worker, tested, 'compensation-crash-before')
   if (change === 'step-completed') {
     workflow.check(workflow.history.onEffect(step))

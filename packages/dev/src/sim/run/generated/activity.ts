@@ -67,7 +67,9 @@ export class Activity {
 
   /** True if there were workflows, and each of them both started and was compensated. */
   get isCompensated(): boolean {
-    const all = [...Map.groupBy(this.workflowEvents, ({ workflow, id }) => `${workflow} ${id}`).values()]
+    const all = [
+      ...Map.groupBy(this.workflowEvents, ({ workflow, id }) => `${workflow} ${id}`).values(),
+    ]
     return (
       all.length > 0 &&
       all.every(
@@ -136,7 +138,8 @@ export class ActivityObserver implements RunObserver {
           this.succeeded.add(call.operation)
           const isNew = !isToProvider || this.#addProviderEffect(call, routed, stateHash)
           if (isTimed && isToProvider) this.timed.add(`${call.callee}.requests`)
-          if (isNew && !isTimed) activity.accepted.push({ ...call, workflowStep: activity.workflowStep })
+          if (isNew && !isTimed)
+            activity.accepted.push({ ...call, workflowStep: activity.workflowStep })
         }
         const verdicts = [inner?.onResponse?.(response), outer?.onResponse?.(response)]
         return verdicts.includes('lose') ? 'lose' : 'deliver'

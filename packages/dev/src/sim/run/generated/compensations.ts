@@ -114,7 +114,9 @@ function findProviderEffect(
     const own = activity.workflowEvents
       .filter(({ step }) => step === workflowStep)
       .map(({ change }) => change)
-    const isUndone = effects.some((each) => each.callee === callee && each.workflowStep === undefined)
+    const isUndone = effects.some(
+      (each) => each.callee === callee && each.workflowStep === undefined,
+    )
     const rows = changes.filter(({ table }) => table === `${callee}.requests`)
     // A step that failed by itself may have been declined with a successful status.
     const needsUndo = own.includes('step-completed')

@@ -65,7 +65,9 @@ function canRace(group: readonly Baseline[]): boolean {
     if (step.endpoint.name === first.step.endpoint.name) return true
     // A request that meets another's running workflow has no serial counterpart.
     if (
-      group.some((each) => each.step.signsIn === true || each.turn.activity.workflowEvents.length > 0)
+      group.some(
+        (each) => each.step.signsIn === true || each.turn.activity.workflowEvents.length > 0,
+      )
     )
       return false
     if (step.endpoint.isQuery || step.endpoint.service !== first.step.endpoint.service) return false

@@ -4,7 +4,7 @@
 import type { Database } from '../../../db/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
 import { Wakeup } from '../../../base/async/index.ts'
-import { type CallOutcome, renewForegroundClaim, runInForeground } from '../../workflows/index.ts'
+import { type CallOutcome } from '../../workflows/index.ts'
 import { sleep } from '../../../base/world/index.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import type { MoveRun } from './move-run.ts'

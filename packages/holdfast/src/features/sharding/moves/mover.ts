@@ -2,7 +2,7 @@
  * Creates the mover, through which operators start, resume and revert moves.
  */
 import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/index.ts'
-import { cancelWorkflow, startWorkflow } from '../../workflows/index.ts'
+import {} from '../../workflows/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
 import { deleteLeftovers } from './delete-rows.ts'

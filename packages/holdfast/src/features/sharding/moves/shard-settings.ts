@@ -8,7 +8,7 @@
 import { assert } from '../../../base/errors/index.ts'
 import type { Transaction } from '../../../db/index.ts'
 
-const TABLES = ['subscription', 'idempotency_scope', 'workflow_definition', 'workflow_control'] as const
+const TABLES = ['subscription', 'idempotency_scope', 'workflow_release'] as const
 
 /** The rows of each table, as a JSON array. */
 export type ShardSettings = Readonly<Record<(typeof TABLES)[number], string>>
@@ -24,14 +24,6 @@ const given = (table: keyof ShardSettings): string =>
 const MISSING_SUBSCRIPTIONS = `select * from ${given('subscription')}
   where (edge, event) not in (select edge, event from hf.subscription)`
 
-// The first condition avoids locking the rows that would not change, which claims lock too.
-const RESTRICT_WORKFLOWS = `
-  insert into hf.workflow_control as own select * from ${given('workflow_control')}
-  where is_paused and name not in (select name from hf.workflow_control where is_paused)
-    or max_concurrency is not null and name not in (select name from hf.workflow_control where max_concurrency is not null)
-  on conflict (name) do update set is_paused = own.is_paused or excluded.is_paused,
-    max_concurrency = coalesce(own.max_concurrency, excluded.max_concurrency)`
-
 /** Reads the source's records. */
 export async function readSettings(tx: Transaction): Promise<ShardSettings> {
   const [settings] = (await tx.query<ShardSettings>(SELECT_SETTINGS)).rows
@@ -43,8 +35,7 @@ export async function readSettings(tx: Transaction): Promise<ShardSettings> {
 export async function addSettings(tx: Transaction, settings: ShardSettings): Promise<void> {
   const [missing] = await tx.queryAll([
     { text: `select from (${MISSING_SUBSCRIPTIONS}) as missing`, params: [settings.subscription] },
-    { text: RESTRICT_WORKFLOWS, params: [settings.workflow_control] },
-    ...(['idempotency_scope', 'workflow_definition'] as const).map((table) => ({
+    ...(['idempotency_scope', 'workflow_release'] as const).map((table) => ({
       text: `insert into hf.${table} select * from ${given(table)} on conflict do nothing`,
       params: [settings[table]],
     })),

@@ -35,11 +35,7 @@ import { holdBinding, tryBinding, writeBinding } from './key-bindings.ts'
 import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
-import {
-  WORKFLOWS_WITHOUT_KEY,
-  withoutShardedTables,
-  withoutUnshardedWrites,
-} from './unsharded-work.ts'
+import { withoutShardedTables, withoutUnshardedWrites } from './unsharded-work.ts'
 
 /** The minimum interval between the refreshes that an unavailable shard causes. */
 const REFRESH_INTERVAL_MS = 1_000
@@ -87,7 +83,6 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     return (this.#unsharded ??= {
       ...context,
       database: withoutShardedTables(context.database, this.sharding),
-      hooks: [...(context.hooks ?? []), WORKFLOWS_WITHOUT_KEY],
     })
   }
 

@@ -24,7 +24,7 @@ import type {
 } from '../../../model/index.ts'
 import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
 import { decodeValue } from '../../jobs/index.ts'
-import { decodeState } from '../../workflows/index.ts'
+import {} from '../../workflows/index.ts'
 import { validate } from '../../../model/serialization/index.ts'
 import { bucketOf } from './bucket.ts'
 import { type AssignMode, assignStreams } from './unassigned-streams.ts'
@@ -150,7 +150,11 @@ const ASSIGN_STEPS = `
 async function assignWorkflows({ service, database }: Source, mode: AssignMode): Promise<void> {
   const names = service.workflows.map(({ name }) => name)
   for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await database.query<WorkflowWithParent>(SELECT_WORKFLOWS, [names, ...after], TIMEOUT)
+    const { rows } = await database.query<WorkflowWithParent>(
+      SELECT_WORKFLOWS,
+      [names, ...after],
+      TIMEOUT,
+    )
     const last = rows.at(-1)
     if (last === undefined) return
     // The repair of a restored shard also assigns buckets, and this must not stop it.

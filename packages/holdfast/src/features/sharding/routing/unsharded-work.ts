@@ -7,7 +7,6 @@
  * The reverse holds too: work that has a shard key may not write to a table that has none, because
  * the write would reach one shard's copy and stay behind in a move.
  */
-import type { ServiceHooks } from '../../../execution/context/index.ts'
 import {
   type Database,
   SERVICE_BUCKET,
@@ -33,23 +32,6 @@ const FIND_USED = `
 
 // Reads, row locks and foreign key checks take one of the two weakest modes.
 const FIND_WRITTEN = `${FIND_USED} and mode not in ('AccessShareLock', 'RowShareLock')`
-
-const reject = (): Promise<never> =>
-  Promise.reject(
-    new HoldfastError('HF_WORKFLOW_INVALID', {
-      detail: 'the workflows of a sharded service can be used only by a handler that has a shard key',
-    }),
-  )
-
-/** Workflows belong to buckets, like the rows of sharded tables. */
-export const WORKFLOWS_WITHOUT_KEY: ServiceHooks = {
-  openWriteScope: (_, { track }) => {
-    const tracked = (): Promise<never> => track(reject())
-    return { members: { workflows: { get: tracked, list: tracked, start: tracked, cancel: tracked } } }
-  },
-  openReadScope: () => ({ workflows: { get: reject, list: reject } }),
-  openPrepareScope: () => ({ workflows: { get: reject, list: reject, wait: reject } }),
-}
 
 /** Wraps the first shard's database. Only transactions can run the application's statements. */
 export function withoutShardedTables(first: Database, sharding: Sharding): Database {

@@ -1,0 +1,193 @@
+/**
+ * The operator actions on workflows. A read-only token receives no inputs, results, payloads or keys.
+ */
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { type Database, DatabaseView, isOwnedSql } from '../../db/index.ts'
+import {
+  type AdminOperations,
+  change,
+  list,
+  onEachDatabase,
+  type OperationCall,
+  read,
+  withoutKey,
+} from '../../host/index.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import {
+  abandonRun,
+  type Assumption,
+  cancelAsOperator,
+  listRuns,
+  type OperatorCancelResult,
+  type RetriedStep,
+  retryRun,
+  RUN_FILTERS,
+  type RunName,
+  showRun,
+  type WorkflowDetails,
+  type WorkflowSummary,
+} from './admin.ts'
+import { checkRuns, type ReleaseCheck } from './releases.ts'
+import { encodeResult } from './values.ts'
+
+/** The result of each operation. */
+export interface WorkflowResults {
+  /** Newest first. */
+  'workflows.list': readonly WorkflowSummary[]
+  'workflows.show': WorkflowDetails
+  /** Whether the code of the process that runs the operation can continue the stored runs. */
+  'workflows.check': ReleaseCheck
+  'workflows.retry': readonly RetriedStep[]
+  'workflows.cancel': OperatorCancelResult
+  /** The steps that may have had an effect and were not undone. */
+  'workflows.abandon': readonly string[]
+}
+
+/** The command line lists up to 100,000 runs, and asks for one more. */
+const LIMIT_MAX = 100_001
+
+/** The operations by name. */
+export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
+  'workflows.list': list(
+    ['name', 'id', 'status', 'tenant', 'error', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
+    listRecent,
+  ),
+  'workflows.show': read(['name', 'id'], async (call) => {
+    const run = await showRun(await findOwner(call), nameOf(call))
+    return call.canReadPayloads ? run : withoutPayloads(run)
+  }),
+  'workflows.check': {
+    ...read([], async (call) => {
+      const checks = await onEachDatabase(call, (database) =>
+        checkRuns(database, call.service, false),
+      )
+      const sum = (field: 'checked' | 'unfitCount'): number =>
+        checks.reduce((total, each) => total + each[field], 0)
+      return {
+        checked: sum('checked'),
+        unfitCount: sum('unfitCount'),
+        unfit: checks.flatMap(({ unfit }) => unfit),
+      }
+    }),
+    withoutTables: { checked: 0, unfitCount: 0, unfit: [] },
+  },
+  'workflows.retry': change(['name', 'id', 'assume', 'result', 'step'], async (call) => {
+    const run = { ...nameOf(call), assumption: readAssumption(call) }
+    return retryRun(await findOwner(call), run, call.operator)
+  }),
+  'workflows.cancel': change(['name', 'id'], async (call) =>
+    cancelAsOperator(await findOwner(call), nameOf(call), call.operator),
+  ),
+  'workflows.abandon': change(['name', 'id'], async (call) => {
+    assertReason(
+      call,
+      "abandoning a run needs --reason, which says what happens to its steps' effects",
+    )
+    return abandonRun(await findOwner(call), nameOf(call), call.operator)
+  }),
+}
+
+async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary[]> {
+  const { parameters } = call
+  const filter = {
+    name: parameters.optionalText('name'),
+    id: parameters.optionalText('id'),
+    status: parameters.oneOf('status', RUN_FILTERS),
+    tenant: parameters.optionalText('tenant'),
+    error: parameters.optionalText('error'),
+    limit: Math.floor(parameters.number('limit', 1, LIMIT_MAX) ?? 50),
+    before: {
+      startedAtMs: parameters.number('beforeMs') ?? Number.MAX_SAFE_INTEGER,
+      name: parameters.optionalText('beforeName') ?? '',
+      id: parameters.optionalText('beforeId') ?? '',
+    },
+  }
+  const pages = await onEachDatabase(call, (database) => listRuns(database, filter))
+  // The next page continues in the order of the bytes.
+  const compare = (one: string, other: string): number =>
+    Buffer.compare(Buffer.from(one), Buffer.from(other))
+  const runs = pages
+    .flat()
+    .toSorted(
+      (one, other) =>
+        other.startedAtMs - one.startedAtMs ||
+        compare(other.name, one.name) ||
+        compare(other.id, one.id),
+    )
+    .slice(0, filter.limit)
+  return call.canReadPayloads ? runs : runs.map(withoutKey)
+}
+
+function nameOf({ parameters }: OperationCall): RunName {
+  return { name: parameters.text('name'), id: parameters.text('id') }
+}
+
+function readAssumption(call: OperationCall): Assumption | undefined {
+  const { parameters } = call
+  const outcome = parameters.oneOf('assume', ['succeeded', 'failed'])
+  const [json, step] = [parameters.optionalText('result'), parameters.optionalText('step')]
+  if (outcome !== 'succeeded' && json !== undefined)
+    throw usage('--result needs --assume succeeded')
+  if (outcome === undefined && step !== undefined) throw usage('--step needs --assume')
+  if (outcome === undefined) return undefined
+  assertReason(call, '--assume needs --reason, which says how you established the outcome')
+  try {
+    return {
+      outcome,
+      step,
+      result: json === undefined ? undefined : encodeResult(JSON.parse(json), '--result'),
+    }
+  } catch {
+    throw usage('--result must be JSON of at most 1 MiB')
+  }
+}
+
+/**
+ * Returns the database that owns a run, fenced for its bucket. If no shard has the run, it returns one on which the
+ * run is not found either. A shard that is down matters only if no other has the run.
+ */
+async function findOwner(call: OperationCall): Promise<Database> {
+  if (call.service.db.sharding === undefined) return call.database
+  const { name, id } = nameOf(call)
+  const lookups = call.databases.map(async (database) => {
+    const { rows } = await database.query<{ bucket: number; isOwned: boolean }>(
+      `select bucket, ${isOwnedSql()} as "isOwned" from hf.job where name = $1 and run_id = $2`,
+      [WORKFLOW_JOB_PREFIX + name, id],
+    )
+    return rows.map(({ bucket, isOwned }) => ({ database, bucket, isOwned }))
+  })
+  const settled = await Promise.allSettled(lookups)
+  const copies = settled.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+  // During a cut-over no copy is owned, and the fence reports that.
+  const found = copies.find(({ isOwned }) => isOwned) ?? (await Promise.all(lookups)).flat()[0]
+  const [first] = call.databases
+  assert(first !== undefined, 'a service has a database')
+  if (found === undefined || found.bucket < 0) return found?.database ?? first
+  const { database, bucket } = found
+  return new DatabaseView(
+    () => database,
+    (options, work) => database.transaction({ ...options, bucket }, work),
+  )
+}
+
+function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
+  const entries = run.entries.map((entry) => ({
+    ...entry,
+    input: undefined,
+    output: entry.output === undefined ? undefined : '',
+    failure: entry.failure && { ...entry.failure, data: undefined },
+    children: entry.children && { ...entry.children, after: undefined },
+    compensating: entry.compensating && { ...entry.compensating, input: undefined },
+  }))
+  const pendingEvents = run.pendingEvents.map((event) => ({ ...event, payload: '' }))
+  const failure = run.failure && { ...run.failure, data: undefined }
+  return withoutKey({ ...run, input: null, result: null, failure, entries, pendingEvents })
+}
+
+function assertReason({ operator }: OperationCall, problem: string): void {
+  if ((operator.reason ?? '').trim() === '') throw usage(problem)
+}
+
+function usage(detail: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', { detail })
+}

@@ -1,0 +1,270 @@
+/**
+ * A step that starts workflows or jobs, and waits for them. It is a series of transactions, each of which looks at the
+ * children, starts or cancels some, and saves the journal. Its entry does not grow with the number of items.
+ *
+ * Invariants:
+ *   D1. A child exists if and only if its step has recorded it.
+ *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. It then looks again. So no end is
+ *       missed, although most children never touch their parent's row.
+ *   D3. A step is compensated only after all of its children have stopped.
+ */
+import { isHoldfastError } from '../../base/errors/index.ts'
+import { queryByIndex, type Transaction } from '../../db/index.ts'
+import { unqualifyId } from '../../execution/auth/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { CANCEL_SQL, RETRY_SQL, setStatusSql } from '../../execution/work/index.ts'
+import { capture, toSchemaInput } from '../../model/serialization/index.ts'
+import {
+  CHILD_STATE_SQL,
+  CHILD_STATES,
+  deriveKey,
+  enqueueJobs,
+  type JobAccess,
+  type JobParent,
+  toJobRow,
+} from '../jobs/index.ts'
+import { cancelSql, insertRuns, toRunRow } from './client.ts'
+import type { Children } from './journal.ts'
+import type { Action, StepOutcome } from './outcomes.ts'
+import type { ChildRequest } from './requests.ts'
+import type { WorkflowRuntime } from './runtime.ts'
+import { describeProblem, encodeResult, workflowValues } from './values.ts'
+
+/** One transaction of such a step. */
+export interface ChildLook extends Action<ChildRequest> {
+  readonly serviceContext: ServiceContext
+  readonly runtime: WorkflowRuntime
+  readonly tx: Transaction
+  /** The transaction as the application uses it. */
+  readonly executor: unknown
+  readonly parent: Omit<JobParent, 'mayUndo' | 'wakes'>
+  readonly hasPassedPivot: boolean
+  /** The parent's `wakes` before the transaction. */
+  readonly wakes: number
+  /** Receives the error of an item that cannot be started. */
+  onInvalid(error: unknown): void
+}
+
+const PAGE_ITEMS = 500
+
+const { open, canceling, completed, failed } = CHILD_STATES
+const { invalidValue } = workflowValues
+
+/** Selects the step's children in some states, newest first. */
+const childrenSql = (columns: string, states: string, limit: string): string => `
+  select ${columns} from hf.job where parent->>'key' = $1 and parent is not null and ${CHILD_STATE_SQL} ${states}
+  order by ${CHILD_STATE_SQL} desc, enqueued_at desc limit ${limit}`
+
+const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): string => `
+  update hf.job as job set ${assignments}
+  where (name, tenant, id) in (${childrenSql('name, tenant, id', states, `${limit} for no key update`)})`
+
+const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
+const CANCEL_JOBS = changeSql(CANCEL_SQL, `= ${open}`)
+const CANCEL_RUNS = changeSql(cancelSql('$2'), `= ${open}`)
+
+// A completed run that may be undone has no pivot, so a replay finds all of its compensations.
+const UNDO_RUNS = changeSql(
+  `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
+  `= ${completed}`,
+)
+
+const REOPEN_JOBS = changeSql(`is_canceled = false, status = 'failed'`, `= ${failed}`)
+const RETRY_JOBS = changeSql(RETRY_SQL, `= ${failed}`)
+
+const FIND_FAILED = `
+  select count(*) over ()::int, coalesce(run_id, id::text) as id, error, checkpoint->'failure'->>'code' as code,
+    case when status = 'completed' then 'compensated' else status end as status
+  from (${childrenSql('*', `= ${failed}`, '$2')}) as child limit 1`
+
+const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
+
+/** Looks at the step's children, and starts, cancels or compensates the next ones. */
+export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
+  const { request, entry, serviceContext, runtime, tx } = look
+  const access = runtime.jobs.open(serviceContext, tx, request.job)
+  const mayUndo = request.workflow !== undefined && !request.keepsCompleted && !look.hasPassedPivot
+  const children = {
+    ...(entry.children ?? {
+      key: look.parent.key,
+      started: 0,
+      invalid: 0,
+      isExhausted: false,
+      mayUndo,
+    }),
+    generation: entry.generation,
+    seenWakes: undefined,
+  }
+  if (look.isCompensation) return undo(look, access, children)
+  if (request.workflow === undefined && entry.generation !== entry.children?.generation) {
+    await query(look, REOPEN_JOBS)
+    const { rowCount } = await query(look, RETRY_JOBS)
+    await access.onChange('enqueued', [])
+    if (rowCount === PAGE_ITEMS)
+      return { kind: 'waiting', children: { ...children, generation: entry.children?.generation } }
+  }
+  return proceed(look, children.isExhausted ? children : await startMore(look, access, children))
+}
+
+function query<Row>({ tx, parent }: ChildLook, text: string, ...params: unknown[]) {
+  return queryByIndex<Row>(tx, { text, params: [parent.key, ...params] })
+}
+
+async function proceed(look: ChildLook, children: Children): Promise<StepOutcome> {
+  const { name, kind, maxFailures, job } = look.request
+  const { started, invalid, isExhausted } = children
+  const isDone = isExhausted && (await query(look, AWAIT_LAST)).rowCount === 0
+  const waiting = { ...children, seenWakes: isExhausted ? look.wakes : undefined }
+  if (!isDone && maxFailures === Infinity) return { kind: 'waiting', children: waiting }
+  type Failed = {
+    count: number
+    id: string
+    status: string
+    error: string | null
+    code: string | null
+  }
+  const [last] = (await query<Failed>(look, FIND_FAILED, Math.min(started, maxFailures + 1))).rows
+  const count = invalid + (last?.count ?? 0)
+  if (count > maxFailures) {
+    const message =
+      last === undefined
+        ? `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
+        : `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
+    return { kind: 'child-failed', children, message, code: last?.code ?? undefined }
+  }
+  if (!isDone) return { kind: 'waiting', children: waiting }
+  const output =
+    kind === 'child'
+      ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
+      : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
+  return { kind: 'ok', output, children }
+}
+
+async function startMore(
+  look: ChildLook,
+  access: JobAccess,
+  children: Children,
+): Promise<Children> {
+  const { items, job, kind } = look.request
+  const seen = children.started + children.invalid
+  const inputs =
+    typeof items === 'function'
+      ? await readPage(look, items, children)
+      : items.slice(seen, seen + PAGE_ITEMS)
+  const errors = inputs.length === 0 ? [] : await start(look, access, inputs, children)
+  // The function has computed that one input itself, so it has a bug.
+  if (kind === 'child' && errors.length > 0) throw invalidValue(describeProblem(errors[0]))
+  if (errors.length > 0) look.onInvalid(errors[0])
+  const counts = {
+    started: children.started + inputs.length - errors.length,
+    invalid: children.invalid + errors.length,
+  }
+  if (typeof items !== 'function')
+    return { ...children, ...counts, isExhausted: seen + inputs.length >= items.length }
+  const after =
+    inputs.length === 0 ? undefined : { text: textOf(look, inputs.at(-1)), version: job.version }
+  return { ...children, ...counts, after, isExhausted: inputs.length === 0 }
+}
+
+async function readPage(
+  look: ChildLook,
+  items: (page: never) => unknown,
+  { after }: Children,
+): Promise<readonly unknown[]> {
+  const { job } = look.request
+  // A cursor in an old form would make `items` start again from the beginning.
+  const json =
+    after &&
+    workflowValues.upcastStored(job, JSON.parse(after.text), after.version, 'the last item')
+  const page = {
+    tx: look.executor,
+    after: after && toSchemaInput(job.input, json),
+    limit: PAGE_ITEMS,
+  }
+  // The function was declared for this database and this child.
+  const inputs = await items(page as never)
+  if (!Array.isArray(inputs) || inputs.length > PAGE_ITEMS)
+    throw invalidValue(
+      `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,
+    )
+  if (inputs.some((each) => textOf(look, each) === after?.text))
+    throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
+  return inputs
+}
+
+/** An invalid item still has to serve as the cursor. */
+function textOf({ request }: ChildLook, item: unknown): string {
+  const captured = capture(request.job.input, item, 'stored')
+  const lenient = (_: string, value: unknown): unknown =>
+    typeof value === 'bigint' ? String(value) : value
+  return JSON.stringify(captured.issues === undefined ? captured.json : item, lenient) ?? 'null'
+}
+
+/** Returns the errors of the items that were not started. */
+async function start(
+  look: ChildLook,
+  access: JobAccess,
+  inputs: readonly unknown[],
+  { started, invalid, mayUndo }: Children,
+): Promise<readonly unknown[]> {
+  const { workflow, maxFailures } = look.request
+  const parent: JobParent = {
+    ...look.parent,
+    mayUndo,
+    wakes: maxFailures < Infinity ? 'on-failure' : undefined,
+  }
+  const errors: unknown[] = []
+  const convert = async <Row>(
+    toRow: (input: unknown, key: string) => Promise<Row>,
+  ): Promise<Row[]> => {
+    const rows: Row[] = []
+    for (const [index, input] of inputs.entries()) {
+      // Two items can be equal, and after a restore another item can have the same position.
+      const key = deriveKey(parent.key, started + invalid + index, textOf(look, input))
+      await toRow(input, key).then(
+        (row) => rows.push(row),
+        (error: unknown) => errors.push(error),
+      )
+    }
+    return rows
+  }
+  if (workflow === undefined) {
+    const rows = await convert((input, key) =>
+      toJobRow(access, { input }, 0).then(() => ({ input, key })),
+    )
+    await enqueueJobs(
+      access,
+      rows.map(({ input }) => ({ input })),
+      parent,
+      rows.map(({ key }) => key),
+    )
+    return errors
+  }
+  const runs = look.runtime.open(look.serviceContext, look.tx, workflow)
+  const rows = await convert((input, key) => toRunRow(runs, input, key))
+  const { taken } = await insertRuns(runs, rows, parent)
+  const conflicts = taken.map(({ run_id: id }) =>
+    invalidValue(
+      `'${workflow.name}' was already started for the ID '${unqualifyId(id)}'. Each child needs its own ID`,
+    ),
+  )
+  return [...errors, ...conflicts]
+}
+
+async function undo(look: ChildLook, access: JobAccess, children: Children): Promise<StepOutcome> {
+  const reason = `Its parent '${look.parent.name}' is being compensated`
+  const isJob = look.request.workflow === undefined
+  const canceled = await (isJob ? query(look, CANCEL_JOBS) : query(look, CANCEL_RUNS, reason))
+  const undone = children.mayUndo ? await query(look, UNDO_RUNS, reason) : { rowCount: 0 }
+  if (canceled.rowCount + undone.rowCount > 0) {
+    await access.onChange(isJob ? 'canceled' : 'enqueued', [])
+    return { kind: 'waiting', children }
+  }
+  if ((await query(look, AWAIT_LAST)).rowCount === 0) return { kind: 'ok', output: '', children }
+  return { kind: 'waiting', children: { ...children, seenWakes: look.wakes } }
+}
+
+/** True if a look has failed because of the function, or needs another release. */
+export function isChildMistake(error: unknown): boolean {
+  return isHoldfastError(error, 'HF_WORKFLOW_INVALID')
+}

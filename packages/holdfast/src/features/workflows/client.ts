@@ -1,0 +1,412 @@
+/**
+ * Starts, reads, informs and cancels runs in a transaction that the caller has opened.
+ *
+ * Invariants:
+ *   C1. A run exists if and only if the transaction that started it commits.
+ *   C2. An event for a run that has not started creates the run's row as `unmatched`. The event and the start
+ *       therefore lock the same row, and neither can miss the other.
+ *   C3. Every statement names the principal's tenant, so none reaches another's runs.
+ *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
+ */
+import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { type Executor, IN_CURRENT_BUCKET, inMs, STUCK_AFTER_SQL } from '../../db/index.ts'
+import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
+import { toStoredText } from '../../execution/background/index.ts'
+import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
+import { CRASHES_PARKED } from '../../execution/work/index.ts'
+import {
+  type CancelWorkflowResult,
+  type ListOptions,
+  type Principal,
+  type StartedWorkflow,
+  type Workflow,
+  WORKFLOW_STATUSES,
+  type WorkflowReference,
+  type WorkflowSnapshot,
+  type WorkflowStatus,
+  type WorkflowWriter,
+} from '../../model/index.ts'
+import { holdsSecret, jsonOf } from '../../model/serialization/index.ts'
+import {
+  accountNameOf,
+  currentContext,
+  formatTraceparent,
+  type WorkflowChange,
+} from '../../telemetry/index.ts'
+import { deriveKey, type JobAccess, type JobParent, wakeSql } from '../jobs/index.ts'
+import type { Checkpoint } from './journal.ts'
+import type { StoredEvent } from './replay.ts'
+import { decodeResult, encodeInput, workflowValues } from './values.ts'
+
+/** One declared workflow, as one principal uses it in one transaction. */
+export interface RunAccess extends Pick<JobAccess, 'executor' | 'place'> {
+  readonly workflow: Workflow
+  readonly principal: (Pick<Principal, 'tenant'> & Partial<Principal>) | undefined
+  /** Tells the workers, and reports the change of each of these runs. */
+  onChange(
+    change: WorkflowChange | undefined,
+    runIds: readonly string[],
+    detail?: string,
+  ): Promise<void> | void
+}
+
+/** Checks that the caller may use a workflow, and runs one operation on it. */
+export type WithWorkflow = <T>(
+  workflow: WorkflowReference,
+  work: (access: RunAccess) => Promise<T>,
+) => Promise<T>
+
+type SendResult = Awaited<ReturnType<WorkflowWriter['send']>>
+
+const { checkIdentifier, checkPage, invalidValue, serializeBounded } = workflowValues
+
+/** Creates a `workflows` object. */
+export function createWorkflowWriter(withWorkflow: WithWorkflow): WorkflowWriter {
+  return {
+    get: (workflow, id) => withWorkflow(workflow, (access) => readRun(access, id)),
+    list: (workflow, options = {}) => withWorkflow(workflow, (access) => listRuns(access, options)),
+    start: (workflow, input) => withWorkflow(workflow, (access) => startRun(access, input)),
+    send: (workflow, id, type, payload) =>
+      withWorkflow(workflow, (access) => send(access, id, type, payload)),
+    cancel: (workflow, id) =>
+      withWorkflow(workflow, async (access) => {
+        const reason = `Canceled by ${currentContext()?.operation ?? 'the application'}`
+        const result = await cancelRun(access.executor, keyOf(access, id), reason)
+        await access.onChange(undefined, [])
+        return result
+      }),
+  }
+}
+
+/** The primary key of a run in `hf.job`. */
+export type RunKey = readonly [name: string, tenant: string, id: string]
+
+/** Returns the key of the run that a tenant knows by this ID. */
+export function keyOf(
+  { workflow, principal }: Pick<RunAccess, 'workflow' | 'principal'>,
+  id: string,
+): RunKey {
+  const { name } = workflow.job
+  return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
+}
+
+/** The SQL for a `WorkflowStatus`, or for `unmatched`. */
+export const STATUS_SQL = `(case when status = 'unmatched' then status when is_canceled then 'abandoned'
+  when status = 'completed' then case when error is null then 'completed' else 'compensated' end
+  when checkpoint->'failure' is null then 'running' else 'compensating' end)`
+
+/** The SQL for the `stuckReason` of a run. */
+export const STUCK_REASON_SQL: string = `(case when expires_at is null and not is_canceled
+  and (status = 'parked' or setback_at - retrying_since >= ${STUCK_AFTER_SQL}) then error end)`
+
+const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
+const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED}`
+const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
+
+/** A run to start. */
+export interface NewRun {
+  readonly id: string
+  readonly run_id: string
+  readonly key: string
+  readonly input: string | undefined
+  readonly fingerprint: string | undefined
+  readonly idempotency_key: string | undefined
+}
+
+/** Validates the input of a run. A child has an `idempotencyKey`. @throws HF_WORKFLOW_INVALID (effect none) */
+export async function toRunRow(
+  access: RunAccess,
+  input: unknown,
+  idempotencyKey?: string,
+): Promise<NewRun> {
+  const { workflow, principal, place } = access
+  const { job, name } = workflow
+  const { text, passedText, parsed } = await encodeInput(job, input)
+  // Both functions were declared for this workflow's input.
+  const id = checkIdentifier(workflow.id(parsed as never), `the ID of '${name}'`)
+  const key = job.key ? checkIdentifier(job.key(parsed as never), `the key of '${name}'`) : ''
+  place?.(parsed, key)
+  // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
+  const passed = jsonOf({ text: passedText })
+  const hash = holdsSecret(job.input, passed, parsed) ? slowFingerprint : fastFingerprint
+  const digest =
+    idempotencyKey === undefined ? await hash(passed, passed, `${name}\0${id}\0`) : undefined
+  return {
+    id: keyOf(access, id)[2],
+    run_id: qualifyId(principal?.tenant, id),
+    key,
+    input: text,
+    fingerprint: digest && Buffer.from(digest).toString('base64'),
+    idempotency_key: idempotencyKey,
+  }
+}
+
+const STARTED_COLUMNS =
+  'version, context, parent, retention_ms, account, checkpoint, key, input, status, wake_at, enqueued_at'
+
+// The microseconds keep the order of a batch. JSON is passed as text, which every driver leaves alone.
+const INSERT = `
+  insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS})
+  select $1::text, $2::text, id, run_id, $3::int,
+    $4::text::jsonb || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key, 'fingerprint', fingerprint)),
+    $5::text::jsonb, $6::float8, $7::text, $8::text::json, key, input::json, 'ready', moment + (ordinality - 1) * interval '1 microsecond', moment
+  from clock_timestamp() as moment, rows from (json_to_recordset($9::text::json)
+    as (id uuid, run_id text, key text, input text, fingerprint text, idempotency_key text)) with ordinality as given
+  on conflict (name, tenant, id) do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+    bucket = excluded.bucket, expires_at = null
+  where job.status = 'unmatched' and job.expires_at > now() returning id::text`
+
+const DELETE_EXPIRED = `
+  delete from hf.job as job where name = $1 and tenant = $2 and id in (select json_array_elements_text($3::text::json)::uuid)
+    and ${IS_EXPIRED} returning hf.delete_run(id)::text`
+
+/** Starts runs, and returns those whose IDs are in use. */
+export async function insertRuns(
+  access: RunAccess,
+  rows: readonly NewRun[],
+  parent?: JobParent,
+): Promise<{ readonly taken: readonly NewRun[] }> {
+  const { workflow, principal, executor } = access
+  const { name, version, retentionMs } = workflow.job
+  const tenant = principal?.tenant ?? ''
+  const trace = currentContext()?.trace
+  const context = JSON.stringify({ traceparent: trace && formatTraceparent(trace), principal })
+  const checkpoint: Checkpoint = { cycle: 0, timeoutMs: workflow.timeoutMs }
+  const shared = [
+    name,
+    tenant,
+    version,
+    context,
+    parent ? JSON.stringify(parent) : null,
+    retentionMs,
+  ]
+  const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
+  const started = new Set<NewRun>()
+  const insert = async (): Promise<void> => {
+    const given = JSON.stringify([...pending.values()].toReversed())
+    const params = [...shared, accountNameOf(principal) ?? '', JSON.stringify(checkpoint), given]
+    for (const { id } of (await executor.query<{ id: string }>(INSERT, params)).rows) {
+      const row = pending.get(id)
+      if (row !== undefined) started.add(row)
+      pending.delete(id)
+    }
+  }
+  await insert()
+  if (pending.size > 0) {
+    const expired = await executor.query(DELETE_EXPIRED, [
+      name,
+      tenant,
+      JSON.stringify([...pending.keys()]),
+    ])
+    if (expired.rowCount > 0) await insert()
+  }
+  if (started.size > 0)
+    await access.onChange(
+      'started',
+      [...started].map((row) => row.run_id),
+    )
+  return { taken: rows.filter((row) => !started.has(row)) }
+}
+
+async function startRun(access: RunAccess, input: unknown): Promise<StartedWorkflow> {
+  const row = await toRunRow(access, input)
+  const id = unqualifyId(row.run_id)
+  if ((await insertRuns(access, [row])).taken.length === 0) return { id, isNew: true }
+  const same = await access.executor.query(
+    `select 1 from hf.job where ${HAS_KEY} and context->>'fingerprint' = $4 and context->'principal'->>'id' is not distinct from $5`,
+    [...keyOf(access, id), row.fingerprint, access.principal?.id ?? null],
+  )
+  if (same.rowCount === 1) return { id, isNew: false }
+  throw new HoldfastError('HF_WORKFLOW_CONFLICT', {
+    detail: `'${access.workflow.name}' was already started for the ID '${toStoredText(id)}' with a different input or by another user`,
+  })
+}
+
+// The JSON is read as text, because an application's driver can have its own type parsers.
+const selectSnapshots = (more = ''): string => `
+  select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy", checkpoint::text, result::text,
+    ${STUCK_REASON_SQL} as "stuckReason"${more} from hf.job as job`
+
+interface SnapshotRow {
+  readonly id: string
+  readonly status: WorkflowStatus
+  readonly startedBy: string | null
+  readonly checkpoint: string
+  readonly result: string | null
+  readonly stuckReason: string | null
+  readonly archivedStep?: string | null
+}
+
+const ARCHIVED_STEP = `, (select name from hf.workflow_step where run = job.id and name = $4) as "archivedStep"`
+
+/** Returns a run. With `step`, it also says whether the run has reached that step. */
+export async function readRun<Result>(
+  access: Pick<RunAccess, 'workflow' | 'principal' | 'executor'>,
+  id: string,
+  step?: string,
+): Promise<(WorkflowSnapshot<Result> & { readonly hasReachedStep?: boolean }) | undefined> {
+  const {
+    rows: [row],
+  } = await access.executor.query<SnapshotRow>(
+    `${selectSnapshots(step === undefined ? '' : ARCHIVED_STEP)} where ${HAS_KEY} and ${IS_VISIBLE}`,
+    [...keyOf(access, id), ...(step === undefined ? [] : [step])],
+  )
+  if (row === undefined || step === undefined) return row && toSnapshot(row)
+  const { entries = [], steps = [] }: Checkpoint = JSON.parse(row.checkpoint)
+  const hasReachedStep = [row.archivedStep, ...steps, ...entries.map(({ name }) => name)].includes(
+    step,
+  )
+  return { ...toSnapshot<Result>(row), hasReachedStep }
+}
+
+// The IDs of a tenant share a prefix that ends with a slash, which precedes `0`.
+const LIST = `${selectSnapshots()}
+  where name = $1 and tenant = $2 and run_id > $3 and ($4::text is null or run_id < $4) and ($5::text is null or ${STATUS_SQL} = $5)
+    and ${IS_VISIBLE} order by run_id limit $6::int`
+
+async function listRuns<Result>(
+  { workflow, principal, executor }: RunAccess,
+  options: ListOptions<WorkflowStatus>,
+): Promise<WorkflowSnapshot<Result>[]> {
+  const { status, after, limit } = checkPage(options, WORKFLOW_STATUSES)
+  const tenant = principal?.tenant
+  const end = tenant === undefined ? null : `${qualifyId(tenant, '').slice(0, -1)}0`
+  const params = [
+    workflow.job.name,
+    tenant ?? '',
+    qualifyId(tenant, after ?? ''),
+    end,
+    status,
+    limit,
+  ]
+  return (await executor.query<SnapshotRow>(LIST, params)).rows.map((row) => toSnapshot(row))
+}
+
+function toSnapshot<Result>(row: SnapshotRow): WorkflowSnapshot<Result> {
+  const { steps = [], failure }: Checkpoint = JSON.parse(row.checkpoint)
+  const data = decodeResult(failure?.data)
+  return {
+    id: unqualifyId(row.id),
+    status: row.status,
+    startedBy: row.startedBy ?? undefined,
+    steps,
+    // This workflow's function has returned it.
+    result: decodeResult(row.result) as Result,
+    failure: failure && { ...failure, ...(failure.data !== undefined && { data }) },
+    stuckReason: row.stuckReason ?? undefined,
+  }
+}
+
+/** Returns the assignments that ask a run to compensate. That also gives one that crashes have parked another attempt. */
+export function cancelSql(reason: string): string {
+  return `cancel_reason = coalesce(cancel_reason, ${reason}), crashes = least(crashes, ${CRASHES_PARKED - 1}), ${wakeSql('true')}`
+}
+
+/** Requests the compensation of a run. `reason` becomes the message of its failure. */
+export async function cancelRun(
+  executor: Executor,
+  key: RunKey,
+  reason: string,
+): Promise<CancelWorkflowResult> {
+  const {
+    rows: [run],
+  } = await executor.query<{ status: WorkflowStatus; pivot: string | null }>(
+    `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot from hf.job as job where ${HAS_KEY} and ${IS_VISIBLE} for no key update`,
+    key,
+  )
+  if (run === undefined) return 'not-found'
+  if (run.status === 'completed' || run.status === 'abandoned') return 'too-late'
+  if (run.status !== 'running') return 'canceled'
+  await executor.query(`update hf.job as job set ${cancelSql('$4')} where ${HAS_KEY}`, [
+    ...key,
+    toStoredText(reason),
+  ])
+  if (run.pivot === null) return 'canceled'
+  return run.pivot === 'sent' ? 'pending' : 'too-late'
+}
+
+async function send(
+  access: RunAccess,
+  id: string,
+  type: string,
+  payload: unknown,
+): Promise<SendResult> {
+  const { events, name } = access.workflow
+  const schema = Object.hasOwn(events, type) ? events[type] : undefined
+  if (schema === undefined || !('~standard' in schema))
+    throw invalidValue(
+      `'${type}' is not a schema in the \`events\` of '${name}'. Emit a declared event instead of sending it`,
+    )
+  const { text = 'null' } = await serializeBounded(schema, payload, `the event '${type}'`)
+  return storeEvent(access, checkIdentifier(id, `the ID of '${name}'`), {
+    type,
+    payload: text,
+    version: 1,
+  })
+}
+
+const LOCK_FOR_EVENT = `
+  insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at) values ($1, $2, $3::text::uuid, $4, 'unmatched', 1, ${inMs('$5')})
+  on conflict (name, tenant, id) do update set ${wakeSql()},
+    expires_at = case when job.status = 'unmatched' and job.expires_at > now() then excluded.expires_at else job.expires_at end
+  returning json_build_object('status', ${STATUS_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED})::text as run`
+
+const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
+
+const INSERT_EVENT = `
+  insert into hf.workflow_event (run, number, type, version, payload)
+  select $1::text::uuid, $2::int, $3::text, $4::int, $5::text from hf.workflow_event where run = $1::text::uuid
+  having count(*) < ${EVENTS_MAX.count} and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}`
+
+/** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4) */
+export async function storeEvent(
+  access: RunAccess,
+  id: string,
+  event: StoredEvent,
+): Promise<SendResult> {
+  const { workflow, executor, principal } = access
+  const { type, version, payload } = event
+  const [key, runId] = [keyOf(access, id), qualifyId(principal?.tenant, id)]
+  const lock = async (): Promise<{
+    status: string
+    number: number
+    isHere: boolean
+    isExpired: boolean
+  }> => {
+    const { rows } = await executor.query<{ run: string }>(LOCK_FOR_EVENT, [
+      ...key,
+      runId,
+      workflow.job.retentionMs,
+    ])
+    assert(rows[0] !== undefined, 'an upsert without a condition returns its row')
+    return JSON.parse(rows[0].run)
+  }
+  let run = await lock()
+  if (run.isExpired) {
+    await executor.query(DELETE_EXPIRED, [key[0], key[1], JSON.stringify([key[2]])])
+    run = await lock()
+  }
+  if (!run.isHere)
+    throw invalidValue(
+      `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,
+    )
+  const { rowCount } = await executor.query(INSERT_EVENT, [
+    key[2],
+    run.number,
+    type,
+    version,
+    payload,
+  ])
+  const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
+  if (rowCount === 0 && mayBeNeeded)
+    throw new HoldfastError('HF_WORKFLOW_EVENTS_FULL', {
+      detail: `'${workflow.name}' with the ID '${toStoredText(id)}' already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
+    })
+  if (run.status === 'running') {
+    await access.onChange('event-received', [runId], type)
+    return 'sent'
+  }
+  const detail = `'${type}' arrived, but the run ${mayBeNeeded ? 'has not started' : `is ${run.status}`}`
+  await access.onChange(rowCount === 0 ? 'event-dropped' : 'event-unmatched', [runId], detail)
+  return mayBeNeeded ? 'not-started' : 'too-late'
+}

@@ -1,0 +1,34 @@
+/**
+ * Attaches workflows to the core. The worker of the jobs claims the runs, and measures and limits them.
+ */
+import { assert } from '../../base/errors/index.ts'
+import type { Feature } from '../../host/index.ts'
+import { jobsFeature } from '../jobs/index.ts'
+import { WORKFLOW_OPERATIONS } from './admin-operations.ts'
+import { admitRelease } from './releases.ts'
+import { WorkflowAttempt } from './run.ts'
+import { workflowRuntimeOf } from './runtime.ts'
+import { WORKFLOW_MIGRATIONS } from './tables.ts'
+
+/** Durable workflows. */
+export const workflowsFeature: Feature = {
+  name: 'workflows',
+  isUsedBy: ({ service }) => service.workflows.length > 0,
+  requires: [jobsFeature],
+  migrations: WORKFLOW_MIGRATIONS,
+  bucketTables: ['workflow_event', 'workflow_output', 'workflow_step'],
+  shardTables: ['workflow_release'],
+  operations: WORKFLOW_OPERATIONS,
+  attach(context) {
+    const runtime = workflowRuntimeOf(context)
+    runtime.jobs.createRunAttempt = (options) => {
+      const workflow = context.service.workflows.find(({ name }) => name === options.job.workflow)
+      assert(workflow !== undefined, 'a service has the jobs of its own workflows')
+      return new WorkflowAttempt(options, workflow, runtime)
+    }
+    return {
+      hooks: runtime.hooks,
+      createWorker: () => ({ verify: () => admitRelease(context), start() {}, async stop() {} }),
+    }
+  },
+}

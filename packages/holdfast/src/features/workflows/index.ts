@@ -1,0 +1,15 @@
+/**
+ * Durable workflows (ADR 0103).
+ *
+ * Start with `replay.ts`, which runs a workflow's function against its journal. `planner.ts` decides what the run
+ * does next, `run.ts` does it, and `store.ts` saves it.
+ */
+export type { WorkflowResults } from './admin-operations.ts'
+export { RUN_FILTERS, type WorkflowDetails, type WorkflowSummary } from './admin.ts'
+export { cancelSql, createWorkflowWriter, keyOf } from './client.ts'
+export { workflowsFeature } from './feature.ts'
+export { type Entry, ON_COMPENSATED } from './journal.ts'
+export { checkRelease } from './releases.ts'
+export { reportRace, reportUnreplayable } from './replay.ts'
+export { workflowRuntimeOf } from './runtime.ts'
+export { decodeResult, workflowValues } from './values.ts'

@@ -1,0 +1,607 @@
+/**
+ * Decides what a run does next, from its function and its journal. It does no I/O.
+ *
+ * Invariants:
+ *   P1. A step is identified by its name, never by its position.
+ *   P2. A call, its input and its compensation are recorded before the call is sent, so no effect is forgotten.
+ *   P3. Every step that may have had an effect is compensated, one at a time, in reverse order.
+ *   P4. The pivot runs alone, and nothing is compensated while it may have taken effect.
+ *   P5. A mistake in the function parks the run. Only a cancellation then compensates it.
+ *   P6. A declared compensation also follows a business error, because the callee's prepare phase may have had
+ *       effects. If the function catches a step's error, that step is compensated before the next one starts.
+ *   P7. The timeout never undoes a run that has no step left. Timers and events from before the timeout count
+ *       even if the worker is late, and calls in flight get to finish.
+ *   P8. An event that a wait cannot read blocks neither later events nor the timeout of the wait.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { assert } from '../../base/errors/index.ts'
+import { type Clock, devHooks } from '../../base/world/index.ts'
+import { unqualifyId } from '../../execution/auth/index.ts'
+import type { EdgeOperation } from '../../model/index.ts'
+import { toDueTime } from '../jobs/index.ts'
+import {
+  type Entry,
+  hasEnded,
+  type Journal,
+  mayNeedUndo,
+  ON_COMPENSATED,
+  type Sent,
+} from './journal.ts'
+import { type Action, halt } from './outcomes.ts'
+import {
+  CANNOT_CONTINUE,
+  parseEvent,
+  parseInput,
+  Replay,
+  type ReplaySource,
+  type StoredEvent,
+} from './replay.ts'
+import { type CallRequest, type Request, type TimerRequest, TRANSACTION_MS } from './requests.ts'
+import {
+  decodeResult,
+  describeProblem,
+  type EncodedInput,
+  encodeInput,
+  encodeResult,
+  workflowValues,
+} from './values.ts'
+
+/** An event that no wait has taken. */
+export interface PendingEvent extends StoredEvent {
+  readonly number: number
+  readonly receivedAtMs: number
+}
+
+/** What others have asked of a run. */
+export interface Inbox {
+  /** Counts the changes, so that the worker cannot overlook one. */
+  readonly wakes: number
+  readonly cancelReason: string | null
+  readonly events: readonly PendingEvent[]
+}
+
+/** What the planner needs to know besides the journal. */
+export interface Circumstances {
+  readonly source: ReplaySource
+  readonly inbox: Inbox
+  readonly clock: Clock
+  readonly startedAtMs: number
+  /** The database's current time lies between these two, so that no timer can end early. */
+  readonly now: { readonly earliestMs: number; readonly latestMs: number }
+  /** False if the worker wants to give up the run, so that nothing is recorded as sent. */
+  readonly mayStart: boolean
+  /** True if the plan commits with a step's transaction, which an event must not roll back. */
+  readonly isInTransaction: boolean
+  /** False if the parent may still have to undo the run. */
+  readonly mayCommit: boolean
+}
+
+/** What becomes of the run when the journal is saved. */
+export type Next =
+  | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
+  | { readonly kind: 'yield' }
+  /** Unless it needs an operator, it is offered again, because a deploy can repair it. */
+  | { readonly kind: 'park'; readonly reason: string; readonly needsOperator: boolean }
+  | { readonly kind: 'finish'; readonly result: string }
+  | { readonly kind: 'again'; readonly input: EncodedInput; readonly wakeAtMs: number }
+
+/** The result of planning. */
+export interface Plan {
+  readonly next: Next
+  /** The function, which has received everything that the journal says it has. */
+  readonly replay: Replay
+  /** Steps and calls, which run concurrently, and at most one action that is a transaction. */
+  readonly actions: readonly Action[]
+  /** True if a timeout was decided, so that the plan is void if an event has arrived meanwhile. */
+  readonly dependsOnEvents: boolean
+  /** True if the run's timeout has passed while steps were left. */
+  readonly isOverdue: boolean
+}
+
+const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
+const STEPS_LISTED = 10
+const CYCLE_MS_MIN = 1_000
+const EVENT_RECHECK_MS = { min: 1_000, max: 300_000 }
+
+const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
+
+/** Advances the journal as far as possible without I/O. It uses up `replay`, which must match the journal. */
+export async function plan(
+  journal: Journal,
+  replay: Replay,
+  circumstances: Circumstances,
+): Promise<Plan> {
+  return new Planner(journal, replay, circumstances).plan()
+}
+
+/** True if an action runs in a transaction, which also saves the journal. */
+export function isTransactional({ request }: Action): boolean {
+  return request.kind !== 'step' && request.kind !== 'call'
+}
+
+function isTimer(request: Request): request is TimerRequest {
+  return request.kind === 'sleep' || request.kind === 'wait'
+}
+
+class Planner {
+  readonly #journal: Journal
+  readonly #circumstances: Circumstances
+  #replay: Replay
+  #actions: Action[] = []
+  #wakeAtMs = Infinity
+  #hasDueWork = false
+  #dependsOnEvents = false
+  #isOverdue = false
+
+  constructor(journal: Journal, replay: Replay, circumstances: Circumstances) {
+    this.#journal = journal
+    this.#replay = replay
+    this.#circumstances = circumstances
+  }
+
+  async plan(): Promise<Plan> {
+    const journal = this.#journal
+    let end: Next | undefined
+    try {
+      if (this.#replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
+      if (this.#replay.misfit === undefined && this.#isFailed) end = await this.#backward()
+    } catch (error) {
+      this.#replay.reportMistake(describeProblem(error))
+      end = this.#parkForMistake()
+    }
+    if (this.#replay.misfit !== undefined) end = this.#parkForMistake()
+    else this.#noteSteps()
+    const isBusy = this.#actions.length > 0 || journal.entries.some(({ isInFlight }) => isInFlight)
+    const wakeAtMs = this.#wakeAtMs
+    const idle: Next = this.#hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
+    return {
+      next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
+      replay: this.#replay,
+      actions: this.#actions,
+      dependsOnEvents: this.#dependsOnEvents,
+      isOverdue: this.#isOverdue,
+    }
+  }
+
+  /** The names are for readers, so they are saved only together with something else. */
+  #noteSteps(): void {
+    const journal = this.#journal
+    const { isChanged, entries } = journal
+    const undoing = entries.filter(
+      (each) => each.compensating && each.compensatedAtMs === undefined,
+    )
+    const open = this.#isFailed || this.#replay.ending !== undefined ? [] : this.#replay.open
+    journal.setHeader({
+      steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
+    })
+    journal.isChanged = isChanged
+  }
+
+  get #isFailed(): boolean {
+    return this.#journal.header.failure !== undefined
+  }
+
+  get #cycleStartMs(): number {
+    return this.#journal.header.startedAtMs ?? this.#circumstances.startedAtMs
+  }
+
+  /** When the run times out, or `Infinity` if it no longer can. */
+  get #timeoutAtMs(): number {
+    const { pivot, timeoutMs = Infinity } = this.#journal.header
+    if (pivot !== undefined || this.#isFailed) return Infinity
+    const { timeoutMs: declaredMs = Infinity } = this.#circumstances.source.workflow
+    return this.#cycleStartMs + Math.max(timeoutMs, declaredMs)
+  }
+
+  /** Returns true if the time has come. Otherwise the run wakes up then. */
+  #isDue(atMs: number): boolean {
+    if (atMs <= Math.min(this.#circumstances.now.earliestMs, this.#timeoutAtMs)) return true
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
+    return false
+  }
+
+  #parkForMistake(): Next {
+    const { misfit, problem = '' } = this.#replay
+    const reason = misfit === undefined ? problem : CANNOT_CONTINUE + misfit
+    return { kind: 'park', reason, needsOperator: false }
+  }
+
+  #parkForOperator(): Next | undefined {
+    const halted = this.#journal.failingEntries.find(
+      ({ setback, kind }) => setback.retryAtMs === undefined && kind !== 'wait',
+    )
+    if (halted === undefined) return undefined
+    const subject = `${halted.compensating ? 'The compensation of step' : 'Step'} '${halted.name}'`
+    const reason = `${subject} needs an operator: ${halted.setback.error}`
+    return { kind: 'park', reason, needsOperator: true }
+  }
+
+  /** Returns how the attempt ends, unless the run has work left or has just failed. */
+  async #forward(): Promise<Next | undefined> {
+    const journal = this.#journal
+    do this.#decideFailure()
+    while (!this.#isFailed && this.#replay.problem === undefined && (await this.#deliverNext()))
+    if (this.#isFailed) return undefined
+    if (this.#replay.problem !== undefined) return this.#parkForMistake()
+    const steps = this.#replay.open.filter((each) => !isTimer(each))
+    const caught = journal.entries.findLast(
+      (each) => each.failure !== undefined && each.order !== undefined && this.#needsUndo(each),
+    )
+    const parked = this.#parkForOperator()
+    if (parked !== undefined) return parked
+    if (this.#replay.ending !== undefined && steps.length === 0 && caught === undefined)
+      return this.#end()
+    if (this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
+    if (caught !== undefined) await this.#undo(caught)
+    else for (const request of this.#startable(steps)) await this.#start(request)
+    return this.#parkForOperator()
+  }
+
+  #decideFailure(): void {
+    const journal = this.#journal
+    const { ending, problem } = this.#replay
+    const { cancelReason } = this.#circumstances.inbox
+    const { pivot } = journal.header
+    const failure =
+      ending?.kind === 'aborted'
+        ? ({
+            reason: 'aborted',
+            code: ending.code,
+            message: `The function aborted the run: ${ending.code}`,
+          } as const)
+        : ending?.kind === 'failed'
+          ? journal.get(ending.step)?.failure
+          : undefined
+    if (failure !== undefined && pivot !== undefined)
+      this.#replay.reportMistake(
+        `${failure.message}. That is after the pivot, so nothing can be undone. Handle it in the function, and deploy`,
+      )
+    else if (failure !== undefined && problem === undefined) journal.fail(failure)
+    else if (cancelReason !== null && pivot === undefined)
+      journal.fail({ reason: 'canceled', message: cancelReason })
+  }
+
+  /** Gives the function one more outcome. Returns false if there is none. */
+  async #deliverNext(): Promise<boolean> {
+    const journal = this.#journal
+    const { open, ending, changes } = this.#replay
+    for (const name of changes)
+      if (!journal.get(name)) journal.set(this.#create({ name, kind: 'since' }))
+    // A timer that has lost a race is dropped when the function ends.
+    const timers =
+      ending === undefined && journal.header.pivot !== 'sent' ? open.filter(isTimer) : []
+    const [ended] = open
+      .flatMap(({ name }) => journal.get(name) ?? [])
+      .filter(hasEnded)
+      .toSorted((one, other) => (one.endedAtMs ?? 0) - (other.endedAtMs ?? 0))
+    const found = ended ?? (await this.#endFirstTimer(timers))
+    if (found === undefined) return false
+    const entry = journal.set(found, { order: journal.next('order') })
+    await this.#replay.deliver(entry)
+    const after = this.#replay.ending
+    // After the pivot, the run cannot act on a failure that its function does not catch. The step stays open.
+    if (
+      journal.header.pivot === 'passed' &&
+      after?.kind === 'failed' &&
+      after.step === entry.name
+    ) {
+      journal.set(entry, { order: undefined, failure: undefined, endedAtMs: undefined })
+      this.#replay = await Replay.of(this.#circumstances.source, journal)
+    } else if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
+      await this.#continueFromReplay(entry)
+    return true
+  }
+
+  /** Does what a crash would do, so that a function which is not deterministic fails on its first run. */
+  async #continueFromReplay({ name }: Entry): Promise<void> {
+    const outline = ({ open, ending }: Replay): unknown => [
+      open.map((each) => [each.name, each.kind, each.target, each.input]),
+      ending?.kind === 'returned' ? ending.kind : ending,
+    ]
+    const live = this.#replay
+    const replay = await Replay.of(this.#circumstances.source, this.#journal)
+    if (replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))) {
+      this.#replay = replay
+      return
+    }
+    live.reportMistake(
+      `After step '${name}', a replay of the function differs from its first run. Return a value from the step instead of assigning an outer variable, and read shared state only in steps`,
+    )
+  }
+
+  /** Ends the sleep or the wait whose time or event came first. */
+  async #endFirstTimer(timers: readonly TimerRequest[]): Promise<Entry | undefined> {
+    const journal = this.#journal
+    let first: { entry: Entry; atMs: number; event: PendingEvent | undefined } | undefined
+    for (const request of timers) {
+      const { dueAtMs = 0 } = journal.get(request.name) ?? this.#beginTimer(request)
+      // An event that is stored when the timeout is examined wins, even if the worker is late.
+      const event = await this.#findEvent(request)
+      if (event === undefined && !this.#isDue(dueAtMs)) continue
+      if (event === undefined && request.kind === 'wait' && this.#circumstances.isInTransaction) {
+        this.#hasDueWork = true
+        continue
+      }
+      const [entry, atMs] = [journal.get(request.name), event?.receivedAtMs ?? dueAtMs]
+      if (entry !== undefined && atMs < (first?.atMs ?? Infinity)) first = { entry, atMs, event }
+    }
+    if (first === undefined) return undefined
+    const { event } = first
+    if (event !== undefined) journal.takenEvents.push(event.number)
+    this.#dependsOnEvents ||= event === undefined && first.entry.kind === 'wait'
+    const output =
+      event && JSON.stringify({ type: event.type, payload: event.payload, version: event.version })
+    const endedAtMs = this.#circumstances.now.earliestMs
+    const entry = journal.set(first.entry, { output: output ?? '', endedAtMs, setback: undefined })
+    journal.notices.push({ change: 'step-completed', entry, detail: event?.type })
+    return entry
+  }
+
+  #beginTimer(request: TimerRequest): Entry {
+    const { now, clock } = this.#circumstances
+    const { inMs = 0, atMs } = this.#checked(request, () => toDueTime(request.until, clock))
+    const entry = this.#journal.set(this.#create(request), { dueAtMs: atMs ?? now.latestMs + inMs })
+    this.#journal.notices.push({ change: 'step-started', entry })
+    return entry
+  }
+
+  async #findEvent({ name, types, match }: TimerRequest): Promise<PendingEvent | undefined> {
+    const { inbox, source, now } = this.#circumstances
+    const journal = this.#journal
+    let error: string | undefined
+    for (const event of inbox.events) {
+      if (!types.includes(event.type) || journal.takenEvents.includes(event.number)) continue
+      if (event.receivedAtMs > this.#timeoutAtMs) continue
+      try {
+        const parsed = await parseEvent(source.workflow, event)
+        // The function was declared for these types.
+        const isMatch: unknown = match === undefined || match(parsed as never)
+        if (isMatch instanceof Promise) throw new TypeError('`match` must not be async')
+        if (isMatch) return event
+      } catch (cause) {
+        error ??= `an event cannot be read or matched: ${describeProblem(cause)}`
+      }
+    }
+    const entry = journal.get(name)
+    if (entry === undefined || (error ?? entry.setback) === undefined) return undefined
+    if (error === undefined) return void journal.set(entry, { setback: undefined })
+    // Another release may be able to read it (P8).
+    const { sinceMs = now.earliestMs } = entry.setback ?? {}
+    const { min, max } = EVENT_RECHECK_MS
+    const retryAtMs = now.latestMs + Math.min(Math.max(min, now.earliestMs - sinceMs), max)
+    if (entry.setback === undefined)
+      journal.notices.push({ change: 'step-failed', entry, detail: error })
+    journal.set(entry, { setback: { error, failures: 0, sinceMs, retriedMs: 0, retryAtMs } })
+    this.#isDue(retryAtMs)
+    return undefined
+  }
+
+  async #end(): Promise<Next> {
+    const { ending } = this.#replay
+    if (ending?.kind === 'returned')
+      return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
+    assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
+    this.#assertMayCommit('`again`')
+    const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
+    return { kind: 'again', input, wakeAtMs: this.#cycleStartMs + CYCLE_MS_MIN }
+  }
+
+  #timeOut(): undefined {
+    const { entries } = this.#journal
+    this.#isOverdue = true
+    this.#wakeAtMs = Infinity
+    if (entries.some(({ kind, isInFlight }) => isInFlight === true && kind === 'call')) return
+    this.#dependsOnEvents = true
+    const message = `The run timed out: its \`timeout\` is ${this.#timeoutAtMs - this.#cycleStartMs} ms`
+    this.#journal.fail({ reason: 'timeout', message })
+  }
+
+  /** The first pivot waits until it is the only step left, and then holds up all others (P4). */
+  #startable(steps: readonly Request[]): readonly Request[] {
+    if (this.#journal.header.pivot === 'passed') return steps
+    const pivots = steps.filter(({ isPivot }) => isPivot)
+    const sent = pivots.find(({ name }) => this.#journal.get(name) !== undefined)
+    if (this.#journal.header.pivot !== 'sent' && pivots.length < steps.length)
+      return steps.filter(({ isPivot }) => !isPivot)
+    return sent === undefined ? pivots.slice(0, 1) : [sent]
+  }
+
+  async #start(request: Request): Promise<void> {
+    const journal = this.#journal
+    const known = journal.get(request.name)
+    if (!this.#mayAttempt(request, known)) return
+    if (request.isPivot === true) this.#assertMayCommit(`The pivot '${request.name}'`)
+    // Until the step may have had an effect, a corrected release can still change it.
+    const isFixed = known?.mayHaveEffect === true || known?.wasRefused === true
+    let entry = isFixed
+      ? known
+      : {
+          ...known,
+          ...this.#create(request),
+          startedAtMs: known?.startedAtMs ?? this.#circumstances.now.earliestMs,
+        }
+    if (request.kind === 'call') {
+      const sent = await this.#prepareCall(request, entry, request.operation, () => request.input)
+      if (sent === undefined) return
+      entry = { ...entry, ...sent }
+    }
+    if (request.kind === 'step') entry = { ...entry, mayHaveEffect: true }
+    this.#add({ request, entry, isCompensation: false })
+  }
+
+  #mayAttempt(request: Request, entry: Entry | undefined): boolean {
+    const { inbox, mayStart } = this.#circumstances
+    if (entry?.isInFlight === true || entry?.children?.seenWakes === inbox.wakes) return false
+    if (entry?.setback !== undefined && !this.#isDue(entry.setback.retryAtMs ?? Infinity))
+      return false
+    this.#hasDueWork = true
+    const isOne = (each: Request): boolean => each.kind !== 'step' && each.kind !== 'call'
+    return mayStart && !(isOne(request) && this.#actions.some(isTransactional))
+  }
+
+  /** Returns what has to be recorded before a call is sent (P2), or halts the step if that is no longer safe. */
+  async #prepareCall(
+    request: CallRequest,
+    sent: Sent,
+    { operation }: EdgeOperation,
+    inputOf: () => unknown,
+  ): Promise<Sent | undefined> {
+    const { earliestMs, latestMs } = this.#circumstances.now
+    if (sent.mayHaveEffect !== true && sent.wasRefused !== true) {
+      const serialized = await this.#checked(request, () =>
+        workflowValues.serializeBounded(operation.input, inputOf(), 'its input'),
+      )
+      const sentAtMs = operation.kind === 'command' ? earliestMs : undefined
+      return { input: serialized.text ?? '', sentAtMs }
+    }
+    const retentionMs = operation.kind === 'command' ? operation.retentionMs : Infinity
+    if (sent.wasRefused === true || latestMs - (sent.sentAtMs ?? latestMs) < retentionMs) return {}
+    const entry = this.#journal.get(request.name)
+    assert(entry !== undefined, 'P2: a call that may have had an effect has an entry')
+    halt(this.#journal, entry, earliestMs, KEY_EXPIRED)
+    return undefined
+  }
+
+  #add(action: Action): void {
+    const journal = this.#journal
+    const { request, entry, isCompensation } = action
+    if (isTransactional(action)) return void this.#actions.push(action)
+    const { pivot, outputEpoch = 0 } = journal.header
+    const hasStream = this.#circumstances.source.workflow.output !== undefined
+    if (hasStream && request.kind === 'step' && !isCompensation && journal.get(entry.name)) {
+      journal.restartedSteps.push(entry.name)
+      journal.setHeader({ outputEpoch: outputEpoch + 1 })
+    }
+    if (request.isPivot === true && pivot === undefined) journal.setHeader({ pivot: 'sent' })
+    this.#actions.push({ ...action, entry: journal.set(entry, { isInFlight: true }) })
+  }
+
+  #create(request: Pick<Entry, 'name' | 'kind' | 'target' | 'isPivot' | 'compensation'>): Entry {
+    const journal = this.#journal
+    const { name, kind, target, isPivot, compensation } = request
+    const chars = journal.entries.reduce(
+      (sum, { input = '', output = '' }) => sum + input.length + output.length,
+      0,
+    )
+    const isFull = journal.size >= JOURNAL.entriesMax || chars > JOURNAL.charsMax
+    if (isFull && journal.get(name) === undefined && name !== ON_COMPENSATED)
+      throw workflowValues.invalidValue(
+        `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. Use \`w.fanOut\` for many items, or \`w.again\` to repeat`,
+      )
+    const startedAtMs = this.#circumstances.now.earliestMs
+    return {
+      name,
+      kind,
+      target,
+      isPivot,
+      compensation,
+      position: journal.next('position'),
+      startedAtMs,
+    }
+  }
+
+  #assertMayCommit(subject: string): void {
+    if (this.#circumstances.mayCommit) return
+    throw workflowValues.invalidValue(
+      `${subject} cannot be undone, but the parent may still be compensated. Start this child with \`compensate: false\`, or after the parent's pivot`,
+    )
+  }
+
+  /** Adds the name of the step to an error of `work`, which is a mistake of the function. */
+  #checked<T>({ name }: Request, work: () => T): T {
+    const rethrow = (cause: unknown): never => {
+      throw workflowValues.invalidValue(`Step '${name}': ${describeProblem(cause)}`, cause)
+    }
+    try {
+      const value = work()
+      // The new promise has the type of the one that it replaces.
+      return value instanceof Promise ? (value.catch(rethrow) as T) : value
+    } catch (cause) {
+      return rethrow(cause)
+    }
+  }
+
+  #needsUndo(entry: Entry): boolean {
+    const request = this.#replay.requests.get(entry.name)
+    if (request?.compensation === undefined || entry.compensatedAtMs !== undefined) return false
+    if (request.kind !== 'call') return mayNeedUndo(entry)
+    if (request.compensate?.input === undefined)
+      return mayNeedUndo(entry) || entry.wasRefused === true
+    // Repeating the call to learn its outcome would overrule the operator.
+    return mayNeedUndo(entry) && entry.assumed !== 'failed'
+  }
+
+  async #backward(): Promise<Next | undefined> {
+    const { entries } = this.#journal
+    this.#wakeAtMs = Infinity
+    this.#hasDueWork = false
+    if (entries.some(({ isInFlight }) => isInFlight)) return undefined
+    const [last] = entries
+      .filter((each) => this.#needsUndo(each))
+      .toSorted((one, other) => other.position - one.position)
+    if (last !== undefined) await this.#undo(last)
+    else if (!this.#startOnCompensated()) return { kind: 'finish', result: '' }
+    return this.#parkForOperator()
+  }
+
+  /** Returns false if it has run, or there is none. */
+  #startOnCompensated(): boolean {
+    const { source } = this.#circumstances
+    const { onCompensated, job } = source.workflow
+    const known = this.#journal.get(ON_COMPENSATED)
+    const { failure } = this.#journal.header
+    if (onCompensated === undefined || failure === undefined || hasEnded(known)) return false
+    const work = async (context: object): Promise<void> => {
+      const own = {
+        id: unqualifyId(source.runId),
+        input: await parseInput(source),
+        failure: { ...failure, data: decodeResult(failure.data) },
+      }
+      // The function was declared for this workflow's input, contract and database.
+      await onCompensated({ ...context, ...own } as never)
+    }
+    const request = {
+      name: ON_COMPENSATED,
+      kind: 'transaction',
+      work,
+      retry: job.retry,
+      timeoutMs: TRANSACTION_MS,
+    } as const
+    if (this.#mayAttempt(request, known))
+      this.#add({ request, entry: known ?? this.#create(request), isCompensation: false })
+    return true
+  }
+
+  async #undo(before: Entry): Promise<void> {
+    const request = this.#replay.requests.get(before.name)
+    assert(request !== undefined, 'a release that fits has reached every entry')
+    const children = before.children && { ...before.children, seenWakes: undefined }
+    const entry = before.compensating
+      ? before
+      : this.#journal.set(before, { compensating: {}, setback: undefined, children })
+    if (!this.#mayAttempt(request, entry)) return
+    const hasOutput = entry.output !== undefined && entry.children === undefined
+    const output = hasOutput
+      ? await this.#checked(request, () => this.#replay.outputOf(entry))
+      : undefined
+    if (request.kind !== 'call' || request.compensate === undefined)
+      return this.#add({ request, entry, isCompensation: true, output })
+    const { call, input } = request.compensate
+    // A declared compensation finds the call by its key. Any other cannot cancel a late call, so it needs the outcome first.
+    if (input === undefined || !hasOutput) {
+      if (await this.#prepareCall(request, entry, request.operation, () => request.input))
+        this.#add({ request, entry, isCompensation: input === undefined })
+      return
+    }
+    // The function was declared for this operation's output.
+    const sent = await this.#prepareCall(request, entry.compensating ?? {}, call, () =>
+      input({ output } as never),
+    )
+    if (sent === undefined) return
+    this.#add({
+      request,
+      entry: { ...entry, compensating: { ...entry.compensating, ...sent } },
+      isCompensation: true,
+    })
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Checks that a release can continue the stored runs, by replaying them without effects.
+ *
+ * Invariants:
+ *   V1. A worker never advances or compensates a run that its code does not fit. It parks the run unchanged, and
+ *       the queue offers it again, so that another release can take it.
+ *   V2. A release that has not started before refuses to start if it would park a run of its sample.
+ *   V3. A release that has started before can always start again. It parks and reports such runs at once.
+ *
+ * A release is recognized by the source text of its workflows' functions. One that changes only a helper of those
+ * therefore falls under V3.
+ */
+import { hash } from 'node:crypto'
+import { HoldfastError } from '../../base/errors/index.ts'
+import { devHooks } from '../../base/world/index.ts'
+import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/index.ts'
+import { toStoredText } from '../../execution/background/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { type Principal, type Service, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
+import type { Journal } from './journal.ts'
+import { CANNOT_CONTINUE, Replay, type ReplaySource } from './replay.ts'
+import { selectArchive, toJournal } from './store.ts'
+
+/** A run that a release cannot continue. */
+export interface UnfitRun {
+  readonly name: string
+  /** The ID with its tenant. */
+  readonly id: string
+  readonly problem: string
+  /** True if it was parked before, so that this release makes nothing worse. */
+  readonly isParked: boolean
+}
+
+/** The result of a check. It lists up to 1,000 of the unfit runs. */
+export interface ReleaseCheck {
+  readonly checked: number
+  readonly unfitCount: number
+  readonly unfit: readonly UnfitRun[]
+}
+
+interface Key {
+  readonly tenant: string
+  readonly id: string
+}
+
+interface StoredRun extends Pick<ReplaySource, 'runId' | 'input' | 'version'> {
+  readonly principal: Principal | null
+  readonly checkpoint: string
+  readonly archive: string | null
+  readonly status: string
+}
+
+const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
+const PAGE_RUNS = 100
+const LISTED_MAX = 1_000
+const RELEASES_KEPT = 100
+const TIMEOUT = { timeoutMs: 60_000 }
+
+const candidatesSql = (status: string): string => `
+  (select tenant, id, checkpoint->'steps'->>0 as step from hf.job
+   where name = $1 and status = '${status}' and ${isOwnedSql()} limit ${SAMPLE.candidates})`
+
+// It takes one run at each step before it takes a second one.
+const SELECT_SAMPLE = `
+  select tenant, id from (${['scheduled', 'ready', 'running', 'parked'].map(candidatesSql).join(' union all ')}) as run
+  order by row_number() over (partition by split_part(step, ':', 1) order by id), id limit ${SAMPLE.runs}`
+
+const SELECT_PAGE = `
+  select tenant, id from hf.job where name = $1 and (tenant, id) > ($2, $3::uuid) and expires_at is null and ${isOwnedSql()}
+  order by tenant, id limit ${SAMPLE.runs}`
+
+const SELECT_CHILDREN = `
+  select tenant, id from hf.job where parent->>'key' = $1 and parent is not null and ${CHILD_STATE_SQL} = ${CHILD_STATES.completed} limit $2`
+
+const SELECT_RUNS = `
+  select run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
+    case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
+  from json_to_recordset($2::text::json) as given(tenant text, id uuid) join hf.job using (tenant, id) where name = $1 and not is_canceled`
+
+/** Replays the unfinished runs of one database, or with `isSample` up to 1,000 of each workflow. @throws HF_DB_* */
+export async function checkRuns(
+  database: Database,
+  service: Service,
+  isSample: boolean,
+): Promise<ReleaseCheck> {
+  const result = { checked: 0, unfitCount: 0, unfit: new Array<UnfitRun>() }
+  const query = async <Row>(text: string, ...params: unknown[]): Promise<Row[]> =>
+    (
+      await queryByIndex<Row>(
+        { queryAll: (all) => database.queryAll(all, TIMEOUT) },
+        { text, params },
+      )
+    ).rows
+  const check = async (jobName: string, keys: readonly Key[]): Promise<void> => {
+    const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
+    for (let from = 0; from < keys.length; from += PAGE_RUNS) {
+      const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
+      for (const run of await query<StoredRun>(SELECT_RUNS, jobName, page)) {
+        const journal = toJournal(run.checkpoint, run.archive)
+        const problem = await findProblem(service, name, run, journal)
+        result.checked += 1
+        if (problem !== undefined && (result.unfitCount += 1) <= LISTED_MAX)
+          result.unfit.push({ name, id: run.runId, problem, isParked: run.status === 'parked' })
+        // Its completed children may still have to be undone.
+        for (const { children, target = '', compensatedAtMs } of journal.entries)
+          if (
+            children?.mayUndo === true &&
+            compensatedAtMs === undefined &&
+            journal.header.pivot !== 'passed'
+          )
+            await check(
+              target,
+              await query<Key>(SELECT_CHILDREN, children.key, isSample ? SAMPLE.children : null),
+            )
+      }
+    }
+  }
+  const stored = await query<{ name: string }>(
+    'select distinct unnest(workflows) as name from hf.workflow_release',
+  )
+  for (const each of new Set([...service.workflows, ...stored].map(({ name }) => name))) {
+    const name = WORKFLOW_JOB_PREFIX + each
+    if (isSample) await check(name, await query<Key>(SELECT_SAMPLE, name))
+    for (
+      let last: Key | undefined = { tenant: '', id: '0'.repeat(32) };
+      !isSample && last !== undefined;
+    ) {
+      const keys: Key[] = await query<Key>(SELECT_PAGE, name, last.tenant, last.id)
+      await check(name, keys)
+      last = keys.at(SAMPLE.runs - 1)
+    }
+  }
+  return result
+}
+
+async function findProblem(
+  service: Service,
+  name: string,
+  run: StoredRun,
+  journal: Journal,
+): Promise<string | undefined> {
+  const workflow = service.workflows.find((each) => each.name === name)
+  if (workflow === undefined) return "The workflow is not in the service's `workflows`"
+  const replay = await Replay.of(
+    { ...run, service, workflow, principal: run.principal ?? undefined },
+    journal,
+  )
+  // A compensation needs only the steps that the run has.
+  return journal.header.failure === undefined && run.status !== 'completed'
+    ? replay.problem
+    : replay.misfit
+}
+
+function hashOf({ workflows }: Service): string {
+  const sources = workflows.map(({ name, job, run }) => `${name} ${job.version} ${String(run)}`)
+  return hash('sha256', JSON.stringify(sources.toSorted()), 'base64url')
+}
+
+/** Returns the runs that this release has to park. @throws HF_WORKFLOW_RELEASE_REFUSED (V2); HF_DB_* */
+export async function checkRelease(
+  database: Database,
+  service: Service,
+): Promise<readonly UnfitRun[]> {
+  const { checked, unfit } = await checkRuns(database, service, true)
+  const stranded = unfit.filter(({ isParked }) => !isParked)
+  const [first] = stranded
+  // A release without workflows has no table in which it could have been registered.
+  if (
+    first === undefined ||
+    service.workflows.length === 0 ||
+    devHooks.acceptsAnyRelease?.() === true
+  )
+    return stranded
+  const known = await database.query('select from hf.workflow_release where hash = $1', [
+    hashOf(service),
+  ])
+  if (known.rowCount > 0) return stranded
+  throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
+    detail: `${stranded.length} of ${checked} checked runs of service '${service.name}' do not fit, such as '${first.name}' with the ID '${toStoredText(first.id)}'. ${first.problem}`,
+  })
+}
+
+const REGISTER = `
+  with old as (delete from hf.workflow_release where hash in (
+    select hash from hf.workflow_release where hash <> $1 order by started_at desc offset ${RELEASES_KEPT - 1} for update skip locked))
+  insert into hf.workflow_release (hash, workflows) values ($1, $2::text[]) on conflict (hash) do update set started_at = excluded.started_at`
+
+// A release that fits takes it again at the next offer.
+const PARK = `
+  update hf.job set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
+  where name = $1 and run_id = $2 and status = 'scheduled' and ${isHeldSql()}`
+
+/** Checks and registers the release of a service that is starting. @throws the errors of `checkRelease` */
+export async function admitRelease({
+  database,
+  service,
+  onTelemetry,
+}: ServiceContext): Promise<void> {
+  const stranded = await checkRelease(database, service)
+  const names = service.workflows.map(({ name }) => name)
+  if (names.length > 0) await database.query(REGISTER, [hashOf(service), names])
+  for (const { name, id, problem } of stranded) {
+    const detail = CANNOT_CONTINUE + problem
+    await database.query(PARK, [WORKFLOW_JOB_PREFIX + name, id, detail])
+    const run = { service: service.name, workflow: name, id, step: undefined }
+    onTelemetry({ type: 'workflow', ...run, change: 'stuck', detail, traceId: undefined })
+  }
+}

@@ -1,0 +1,393 @@
+/**
+ * Runs a workflow's function against a journal. The function only asks for steps, and nothing here runs one or
+ * does I/O. So the worker and the check of a deploy use the same code.
+ *
+ * Invariants:
+ *   R1. Outcomes reach the function one at a time, in their stored order, by the same code when they are new and
+ *       when they are replayed. `Promise.race` therefore has the same winner each time.
+ *   R2. Nothing is thrown to suspend the function. Its promises are dropped, so no `catch` or `finally` runs.
+ *   R3. The first mistake is final, even if the function catches its error.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import { unqualifyId } from '../../execution/auth/index.ts'
+import { describeError, toStoredText } from '../../execution/background/index.ts'
+import {
+  deepFreeze,
+  describeIssues,
+  type EdgeOperation,
+  jobOperation,
+  type Principal,
+  Refused,
+  type Service,
+  type Workflow,
+} from '../../model/index.ts'
+import { validate } from '../../model/serialization/index.ts'
+import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/index.ts'
+import { decodeValue } from '../jobs/index.ts'
+import { type Entry, type Journal, mayNeedUndo, ON_COMPENSATED } from './journal.ts'
+import {
+  type FunctionRequest,
+  type Options,
+  type Request,
+  RequestBuilder,
+  type TimerRequest,
+} from './requests.ts'
+import { decodeResult, describeProblem, workflowValues } from './values.ts'
+
+/** What a function runs with, besides its journal. */
+export interface ReplaySource {
+  readonly service: Service
+  readonly workflow: Workflow
+  /** The ID with its tenant. */
+  readonly runId: string
+  readonly principal: Principal | undefined
+  readonly input: string | null
+  readonly version: number
+}
+
+/** How the function has ended. A failure is that of the named step, which it has not caught. */
+export type Ending =
+  | { readonly kind: 'returned'; readonly value: unknown }
+  | { readonly kind: 'again'; readonly input: unknown }
+  | { readonly kind: 'aborted'; readonly code: string }
+  | { readonly kind: 'failed'; readonly step: string }
+
+/** An event as it is stored. */
+export interface StoredEvent {
+  readonly type: string
+  /** JSON text. */
+  readonly payload: string
+  readonly version: number
+}
+
+/** The function logs nothing, so it belongs to no trace. */
+const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined }
+
+/** Begins the reason for which a run with a `misfit` is parked. */
+export const CANNOT_CONTINUE = 'This release cannot continue the run. '
+
+const GUARD_IT = 'Guard the change with `w.since`, or keep the old code until its runs have ended'
+
+/** The promise of a step, which notices whether the function uses it. */
+class StepPromise {
+  readonly name: string
+  readonly kind: string
+  isAwaited = false
+  readonly outcome: PromiseWithResolvers<unknown> = Promise.withResolvers()
+
+  constructor(name: string, kind: string) {
+    this.name = name
+    this.kind = kind
+  }
+
+  // oxlint-disable-next-line unicorn/no-thenable -- `await` bypasses the `then` of a real promise.
+  then(...callbacks: Parameters<Promise<unknown>['then']>): Promise<unknown> {
+    this.isAwaited = true
+    return this.outcome.promise.then(...callbacks)
+  }
+
+  catch(callback: (error: unknown) => unknown): Promise<unknown> {
+    return this.then(undefined, callback)
+  }
+
+  finally(callback: () => void): Promise<unknown> {
+    return this.then().finally(callback)
+  }
+}
+
+/** One execution of the function, from its start. */
+export class Replay {
+  /** Every step that the function has asked for, in order. */
+  readonly requests: Map<string, Request> = new Map()
+  ending: Ending | undefined
+  /** Set if this release's code does not match the journal. It then cannot even compensate the run. */
+  misfit: string | undefined
+  /** What the function has thrown, if that is its mistake. */
+  thrown: unknown
+  readonly #source: ReplaySource
+  readonly #scope: WorkflowScope = { step: undefined }
+  readonly #open = new Map<string, StepPromise>()
+  readonly #unreached: Map<string, Entry>
+  readonly #changes = new Map<string, boolean>()
+  readonly #failedSteps = new Map<unknown, string>()
+  readonly #hasPassedPivot: boolean
+  #newPromises: StepPromise[] = []
+  #isRunning = true
+
+  private constructor(source: ReplaySource, journal: Journal) {
+    this.#source = source
+    this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
+    this.#unreached.delete(ON_COMPENSATED)
+    this.#hasPassedPivot = journal.header.pivot === 'passed'
+  }
+
+  /** Runs the function until it has received every outcome that it received before. It never rejects. */
+  static async of(source: ReplaySource, journal: Journal): Promise<Replay> {
+    const replay = new Replay(source, journal)
+    try {
+      replay.#start(await parseInput(source))
+    } catch (error) {
+      return Object.assign(replay, { misfit: describeProblem(error) })
+    }
+    await replay.#runUntilBlocked()
+    const received = journal.entries.filter(({ order }) => order !== undefined)
+    for (const entry of received.toSorted((one, other) => (one.order ?? 0) - (other.order ?? 0))) {
+      if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
+      await replay.deliver(entry)
+    }
+    const missed = [...replay.#unreached.values()].toSorted((a, b) => a.position - b.position)[0]
+    const [instead] = replay.#open.keys()
+    if (missed !== undefined)
+      replay.misfit ??=
+        replay.#scope.mistake ??
+        `The run has the step '${missed.name}', but the function ${instead === undefined ? 'ends' : `asks for '${instead}'`} before it. ${GUARD_IT}`
+    return replay
+  }
+
+  /** Why the run cannot go forward. */
+  get problem(): string | undefined {
+    return this.misfit ?? this.#scope.mistake
+  }
+
+  /** The requests whose outcomes the function has not received. */
+  get open(): readonly Request[] {
+    return [...this.#open.keys()].flatMap((name) => this.requests.get(name) ?? [])
+  }
+
+  /** The names of the entries that record where `since` has returned true. */
+  get changes(): readonly string[] {
+    return [...this.#changes].flatMap(([name, isApplied]) => (isApplied ? name : []))
+  }
+
+  reportMistake(mistake: string): void {
+    this.#scope.mistake ??= mistake
+  }
+
+  /** Gives the function the outcome of an open step, and lets it run until it waits again (R1). */
+  async deliver(entry: Entry): Promise<void> {
+    const { name, failure, target = name } = entry
+    const promise = this.#open.get(name)
+    let value: unknown
+    try {
+      if (failure === undefined) value = await this.outputOf(entry)
+    } catch (error) {
+      this.misfit ??= `Step '${name}': ${describeProblem(error)}`
+      return
+    }
+    this.#open.delete(name)
+    this.#isRunning = true
+    if (failure === undefined) promise?.outcome.resolve(value)
+    else {
+      const error =
+        failure.reason === 'refused'
+          ? new Refused(target, failure.code ?? '', decodeResult(failure.data))
+          : new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: failure.message })
+      this.#failedSteps.set(error, name)
+      promise?.outcome.reject(error)
+    }
+    await this.#runUntilBlocked()
+  }
+
+  /** Returns a new copy of a step's result. @throws if this release's schema does not accept it. */
+  async outputOf({ name, output }: Entry): Promise<unknown> {
+    const request = this.requests.get(name)
+    if (request?.kind === 'child' && request.workflow === undefined)
+      return decodeValue(request.job, 'result', output || null)
+    const value = decodeResult(output)
+    if (request?.kind === 'wait' && value !== undefined)
+      // `Planner` has stored an event.
+      return parseEvent(this.#source.workflow, value as StoredEvent)
+    if (request === undefined || !('result' in request) || request.result === undefined)
+      return value
+    const { issues } = await validate(request.result, decodeResult(output))
+    if (issues === undefined) return value
+    throw workflowValues.invalidValue(
+      `its stored result does not match \`result\`: ${describeIssues(issues)}`,
+    )
+  }
+
+  #start(input: unknown): void {
+    const { workflow, principal } = this.#source
+    const operation = jobOperation(workflow.job)
+    const context = { trace: NO_TRACE, deadline: undefined, operation, principal }
+    // The function was declared for these steps and this input.
+    const run = async (): Promise<unknown> => workflow.run(this.#steps() as never, input as never)
+    runInContext({ ...context, workflowScope: this.#scope }, run).then(
+      (value) => (this.ending ??= { kind: 'returned', value }),
+      (error: unknown) => this.#onThrown(error),
+    )
+  }
+
+  #onThrown(error: unknown): void {
+    const step = this.#failedSteps.get(error)
+    if (step !== undefined) this.ending ??= { kind: 'failed', step }
+    if (this.ending !== undefined || this.problem !== undefined) return
+    this.thrown = error
+    this.reportMistake(
+      `The function threw ${describeError(error)}. Fix it and deploy. To fail the run on purpose, call \`w.abort(code)\``,
+    )
+  }
+
+  /** A tick that a microtask has queued runs when no microtask is left, so the function is then waiting. */
+  async #runUntilBlocked(): Promise<void> {
+    await Promise.resolve()
+    await new Promise((resolve) => process.nextTick(resolve))
+    this.#isRunning = false
+    const dropped = this.#newPromises.find(({ isAwaited }) => !isAwaited)
+    this.#newPromises = []
+    if (dropped !== undefined && this.ending?.kind !== 'aborted')
+      this.reportMistake(
+        `Step '${dropped.name}' is not awaited. Await it at once, or pass it to \`Promise.all\``,
+      )
+    if (this.ending === undefined && this.#open.size === 0)
+      this.reportMistake(
+        `The function awaits something that is not a step, ${describePosition(this.#scope)}. Move that into \`w.step\``,
+      )
+  }
+
+  /** Notes a mistake in the function or in the step that is running, and throws. */
+  #reject(mistake: string): never {
+    const scope = currentContext()?.workflowScope ?? this.#scope
+    scope.mistake ??= toStoredText(mistake)
+    throw workflowValues.invalidValue(mistake)
+  }
+
+  #assertInFunction(subject: string): void {
+    const outer = currentContext()?.workflowScope?.step
+    if (outer !== undefined)
+      this.#reject(`${subject} is inside step '${outer}'. Steps cannot be nested, so move it out`)
+    if (!this.#isRunning)
+      this.reportMistake(
+        `${subject} follows an \`await\` of something that is not a step. Move that into \`w.step\``,
+      )
+  }
+
+  #request(name: string, build: () => Request): StepPromise {
+    const subject = `Step '${name}'`
+    this.#assertInFunction(subject)
+    if (this.requests.has(name) || this.#changes.has(name) || name === ON_COMPENSATED)
+      this.#reject(`${subject} is used twice. Give each its own name, such as \`${name}:\${n}\``)
+    let request: Request
+    try {
+      request = build()
+    } catch (error) {
+      this.#reject(`${subject}: ${describeProblem(error)}`)
+    }
+    const entry = this.#unreached.get(name)
+    const difference = entry && findDifference(entry, request, this.#hasPassedPivot)
+    if (difference !== undefined) this.misfit ??= `${subject} ${difference}. ${GUARD_IT}`
+    this.#unreached.delete(name)
+    const promise = new StepPromise(name, request.kind)
+    this.requests.set(name, request)
+    this.#open.set(name, promise)
+    this.#newPromises.push(promise)
+    this.#scope.lastStep = name
+    return promise
+  }
+
+  #steps(): object {
+    const { service, workflow, runId, principal } = this.#source
+    const build = new RequestBuilder(service, workflow)
+    const run =
+      (kind: FunctionRequest['kind']) =>
+      (name: string, work: FunctionRequest['work'], options: Options = {}) =>
+        this.#request(name, () => build.function(kind, name, work, options))
+    return {
+      id: unqualifyId(runId),
+      principal: deepFreeze(principal),
+      step: run('step'),
+      transaction: run('transaction'),
+      call: (name: string, operation: EdgeOperation, input: unknown, options: Options = {}) =>
+        this.#request(name, () => build.call(name, operation, input, options)),
+      sleep: (name: string, until: TimerRequest['until']) =>
+        this.#request(name, () => build.sleep(name, until)),
+      wait: (name: string, types: string | readonly string[], options: Options = {}) =>
+        this.#request(name, () => build.wait(name, types, options)),
+      child: (name: string, child: object, input: unknown, options: Options = {}) =>
+        this.#request(name, () => build.child(name, child, input, options)),
+      fanOut: (name: string, child: object, options: Options = {}) =>
+        this.#request(name, () => build.fanOut(name, child, options)),
+      again: (input: unknown) => this.#again(input),
+      abort: (code: string) => this.#abort(code),
+      since: (change: string) => this.#since(change),
+    }
+  }
+
+  #again(input: unknown): StepPromise {
+    this.#assertInFunction('`again`')
+    this.ending ??= { kind: 'again', input }
+    const promise = new StepPromise('again', 'again')
+    this.#newPromises.push(promise)
+    return promise
+  }
+
+  /** A step can outlive this replay, so it notes the abort in its own scope. */
+  #abort(given: unknown): never {
+    const code = toStoredText(String(given))
+    const scope = currentContext()?.workflowScope
+    if (scope?.step !== undefined) scope.abortCode ??= code
+    else if (this.problem === undefined) this.ending ??= { kind: 'aborted', code }
+    throw new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: `the run was aborted: ${code}` })
+  }
+
+  /** A run has passed this line in an older release if it has later entries, but none for the change. */
+  #since(change: string): boolean {
+    const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
+    this.#assertInFunction(`\`since('${change}')\``)
+    const isApplied =
+      this.#changes.get(name) ?? (this.#unreached.delete(name) || this.#unreached.size === 0)
+    this.#changes.set(name, isApplied)
+    return isApplied
+  }
+}
+
+function describePosition({ lastStep }: WorkflowScope): string {
+  return lastStep === undefined ? 'before its first step' : `after step '${lastStep}'`
+}
+
+/** Parks the run if its function, and not one of its steps, is using `source`, such as `Date.now()`. */
+export function reportUnreplayable(source: string): void {
+  const scope = currentContext()?.workflowScope
+  if (scope === undefined || scope.step !== undefined) return
+  scope.mistake ??= `The function uses ${source} ${describePosition(scope)}, which a replay cannot repeat. Move it into a step, as in \`await w.step('name', () => ${source})\``
+}
+
+/** Parks the run if its function races a wait, which could lose and still take an event. */
+export function reportRace(values: readonly unknown[]): void {
+  const scope = currentContext()?.workflowScope
+  const wait = values.find((each) => each instanceof StepPromise && each.kind === 'wait')
+  if (scope !== undefined && wait instanceof StepPromise)
+    scope.mistake ??= `Step '${wait.name}' is in a race, and would still take an event after it has lost. Use one \`wait\` with several types and a \`timeout\``
+}
+
+function findDifference(entry: Entry, request: Request, isCommitted: boolean): string | undefined {
+  const describe = ({ kind, target }: Entry | Request): string => `${kind} ${target ?? ''}`.trim()
+  if (describe(entry) !== describe(request))
+    return `was a \`${describe(entry)}\`, and is now a \`${describe(request)}\``
+  const isPossible = mayNeedUndo(entry) || entry.wasRefused === true
+  if (isCommitted || !isPossible || entry.compensatedAtMs !== undefined) return undefined
+  if (entry.isPivot !== request.isPivot) return 'has changed whether it is the pivot'
+  const isKept = entry.compensation === undefined || entry.compensation === request.compensation
+  return isKept ? undefined : 'has lost or changed its `compensate`'
+}
+
+/** Returns a new copy of the input of a run's cycle. @throws HF_WORKFLOW_INVALID */
+export function parseInput({ workflow, input, version }: ReplaySource): Promise<unknown> {
+  const { job } = workflow
+  const json: unknown = input === null ? undefined : JSON.parse(input)
+  return workflowValues.parseStored(job.input, job, json, version, 'the stored input')
+}
+
+/** Returns an event as a wait returns it. @throws HF_WORKFLOW_INVALID */
+export async function parseEvent(
+  { events }: Workflow,
+  { type, payload, version }: StoredEvent,
+): Promise<{ readonly type: string; readonly payload: unknown }> {
+  const source = events[type]
+  const what = `the event '${type}'`
+  if (source === undefined) throw workflowValues.invalidValue(`${what} is no longer in \`events\``)
+  const declared = '~standard' in source ? { payload: source, version, upcast: {} } : source.event
+  const json: unknown = JSON.parse(payload)
+  const parsed = await workflowValues.parseStored(declared.payload, declared, json, version, what)
+  return { type, payload: parsed }
+}

@@ -1,0 +1,140 @@
+/**
+ * Reports what one attempt of a run does, as telemetry events and spans.
+ *
+ * A run has no span of its own, because it can outlive any process, and a span is exported only when it ends.
+ * Each attempt of a step is a child of the span in which the run was started (ADR 0047).
+ */
+import { isHoldfastError } from '../../base/errors/index.ts'
+import { unqualifyId } from '../../execution/auth/index.ts'
+import { jobOperation, stepGroupOf, type Workflow } from '../../model/index.ts'
+import {
+  childTrace,
+  errorTypeOf,
+  type OperationContext,
+  parseTraceparent,
+  reportError,
+  runInContext,
+  type Trace,
+  type WorkflowScope,
+} from '../../telemetry/index.ts'
+import type { AttemptOptions } from '../jobs/index.ts'
+import type { Journal, Notice } from './journal.ts'
+import type { Action, StepOutcome } from './outcomes.ts'
+import type { Plan } from './planner.ts'
+
+/** The reporter of one attempt. */
+export class RunReporter {
+  readonly #options: AttemptOptions
+  readonly #workflow: string
+  readonly #id: string
+  readonly #parent: Trace | undefined
+  readonly #context: OperationContext
+
+  constructor(options: AttemptOptions, workflow: Workflow) {
+    const { serviceContext, claimed } = options
+    const { traceparent, principal } = claimed.context
+    this.#options = options
+    this.#workflow = workflow.name
+    this.#id = claimed.runId ?? ''
+    this.#parent = parseTraceparent(traceparent)
+    this.#context = {
+      trace: this.#parent ?? childTrace(serviceContext.world.random, undefined),
+      deadline: undefined,
+      operation: jobOperation(workflow.job),
+      principal,
+      background: { kind: 'workflows' },
+    }
+  }
+
+  inRun<T>(work: () => T): T {
+    return runInContext(this.#context, work)
+  }
+
+  /** Runs one attempt of an action in its own span. Without an outcome, a transaction has committed or was not attempted. */
+  async inStep<T extends StepOutcome | undefined>(
+    { entry, isCompensation }: Action,
+    work: (scope: WorkflowScope) => Promise<T>,
+  ): Promise<T> {
+    const { world, tracer } = this.#options.serviceContext
+    const { name: step, kind, children } = entry
+    if (children === undefined || isCompensation)
+      this.report({ change: isCompensation ? 'compensation-started' : 'step-started', entry })
+    const workflow = this.#workflow
+    const ids = childTrace(world.random, this.#context.trace)
+    const operation = this.#operationOf(step)
+    const span = tracer?.start(this.#parent, {
+      name: `${isCompensation ? 'compensate' : 'step'} ${workflow}/${stepGroupOf(step)}`,
+      kind: 'internal',
+      attributes: {
+        'holdfast.operation': operation,
+        'holdfast.workflow.name': workflow,
+        'holdfast.workflow.id': unqualifyId(this.#id),
+        'holdfast.workflow.step': step,
+        'holdfast.workflow.compensation': isCompensation,
+      },
+      ids,
+      isDetached: true,
+    })
+    const workflowScope: WorkflowScope = { step }
+    const workflowAttempt = {
+      workflow,
+      id: this.#id,
+      step,
+      isCompensation,
+      isCall: kind === 'call',
+    }
+    const context = {
+      ...this.#context,
+      trace: span ?? ids,
+      operation,
+      workflowScope,
+      workflowAttempt,
+    }
+    const outcome = await runInContext(context, () => work(workflowScope))
+    if (outcome?.kind === 'error' && outcome.isFailure && kind !== 'call')
+      runInContext(context, () => this.reportError(step, outcome.error))
+    const attributes =
+      outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
+    span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
+    return outcome
+  }
+
+  /** Reports what a save has changed. */
+  reportSaved(journal: Journal, { next, replay }: Plan): void {
+    for (const notice of journal.notices) this.report(notice)
+    if (next.kind === 'again') this.report({ change: 'repeated' })
+    if (next.kind === 'finish')
+      this.report({ change: journal.header.failure === undefined ? 'completed' : 'compensated' })
+    // A parked run is offered again and again.
+    if (next.kind !== 'park' || next.reason === this.#options.claimed.error) return
+    this.report({ change: 'stuck', detail: next.reason })
+    if (replay.thrown !== undefined) this.reportError(undefined, replay.thrown)
+  }
+
+  report({ change, entry, detail }: Notice): void {
+    const { service, onTelemetry } = this.#options.serviceContext
+    const { name: step, kind, target, compensation, isPivot } = entry ?? {}
+    const subject = { service: service.name, workflow: this.#workflow, id: this.#id }
+    const outline = kind !== undefined &&
+      kind !== 'since' && { kind, target, compensation, isPivot }
+    const { traceId } = this.#context.trace
+    onTelemetry({ type: 'workflow', ...subject, change, step, ...outline, detail, traceId })
+  }
+
+  reportError(step: string | undefined, error: unknown): void {
+    const code = isHoldfastError(error) ? error.code : 'HF_HANDLER_FAILED'
+    const { traceId } = this.#context.trace
+    reportError(this.#options.serviceContext, this.#operationOf(step), error, { code, traceId })
+  }
+
+  /** The name in logs and metrics, such as `orders:checkout/reserve`. */
+  #operationOf(step: string | undefined): string {
+    const { operation } = this.#context
+    return step === undefined ? operation : `${operation}/${stepGroupOf(step)}`
+  }
+}
+
+function describeCall(outcome: StepOutcome): string {
+  if (outcome.kind !== 'error') return outcome.kind
+  return outcome.mayHaveEffect ? 'unknown' : 'failed'
+}

@@ -1,0 +1,213 @@
+/**
+ * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
+ */
+import type { Duration } from '../../base/time/index.ts'
+import { copyForAttempt } from '../../execution/index.ts'
+import {
+  assertKnownOptions,
+  type EdgeOperation,
+  edgeOperations,
+  type Job,
+  optionMs,
+  type QueueOptions,
+  resolveQueueRetry,
+  type RetryPolicy,
+  type Schema,
+  type Service,
+  type Workflow,
+} from '../../model/index.ts'
+import { workflowValues } from './values.ts'
+
+type Work = (context: never) => unknown
+
+interface Common {
+  readonly name: string
+  readonly retry: RetryPolicy
+  /** As in `Entry`. */
+  readonly target?: string | undefined
+  readonly isPivot?: boolean | undefined
+  readonly compensation?: string | undefined
+  readonly input?: unknown
+}
+
+/** A `step` or a `transaction`. */
+export interface FunctionRequest extends Common {
+  readonly kind: 'step' | 'transaction'
+  readonly work: Work
+  readonly compensate?: Work | undefined
+  readonly timeoutMs: number
+  readonly result?: Schema | undefined
+}
+
+/** A `call`. Without `input`, its compensation is the one that the callee declares. */
+export interface CallRequest extends Common {
+  readonly kind: 'call'
+  readonly operation: EdgeOperation
+  readonly compensate: { readonly call: EdgeOperation; readonly input?: Work } | undefined
+}
+
+/** A `wait`, or a `sleep`, which has no types. */
+export interface TimerRequest extends Common {
+  readonly kind: 'sleep' | 'wait'
+  readonly until: Duration | Date
+  readonly types: readonly string[]
+  readonly match?: Work | undefined
+}
+
+/** A `fanOut`, or a `child`, which has one item. */
+export interface ChildRequest extends Common {
+  readonly kind: 'child' | 'fanOut'
+  readonly job: Job
+  readonly workflow: Workflow | undefined
+  readonly items: readonly unknown[] | Work
+  readonly maxFailures: number
+  readonly keepsCompleted: boolean
+}
+
+/** A step that the function has asked for. */
+export type Request = FunctionRequest | CallRequest | TimerRequest | ChildRequest
+
+/** The options of any step, as the function has passed them. */
+export interface Options {
+  readonly retry?: QueueOptions['retry']
+  readonly pivot?: boolean
+  readonly compensate?: Work | EdgeOperation | NonNullable<CallRequest['compensate']> | false
+  readonly timeout?: Duration
+  readonly result?: Schema
+  readonly match?: Work
+  readonly items?: ChildRequest['items']
+  readonly maxFailures?: number
+}
+
+/** The time limit of a transaction that has no `timeout`. */
+export const TRANSACTION_MS = 5_000
+
+const TRANSACTION_MS_MAX = 60_000
+const STEP_MS = 3_600_000
+
+const { invalidValue } = workflowValues
+
+/** Builds the requests of one workflow. Each method throws an error whose `detail` says how to fix the arguments. */
+export class RequestBuilder {
+  readonly #service: Service
+  readonly #workflow: Workflow
+
+  constructor(service: Service, workflow: Workflow) {
+    this.#service = service
+    this.#workflow = workflow
+  }
+
+  function(kind: FunctionRequest['kind'], name: string, work: Work, options: Options): Request {
+    const { compensate, timeout, result } = options
+    const common = this.#common(name, options, [
+      'retry',
+      'pivot',
+      'compensate',
+      'timeout',
+      'result',
+    ])
+    if (typeof work !== 'function')
+      throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
+    if (compensate !== undefined && typeof compensate !== 'function')
+      throw invalidValue('`compensate` must be a function')
+    const defaultMs = kind === 'step' ? STEP_MS : TRANSACTION_MS
+    const timeoutMs = timeout === undefined ? defaultMs : optionMs('options', 'timeout', timeout)
+    if (kind === 'transaction' && timeoutMs > TRANSACTION_MS_MAX)
+      throw invalidValue('the `timeout` of a transaction is at most 60 seconds')
+    const compensation = compensate && 'function'
+    return { ...common, kind, work, compensate, compensation, timeoutMs, result }
+  }
+
+  call(name: string, operation: EdgeOperation, input: unknown, options: Options): Request {
+    const target = this.#checkOperation(operation)
+    const isCommand = operation.operation.kind === 'command'
+    const common = this.#common(name, options, [
+      'retry',
+      ...(isCommand ? ['pivot', 'compensate'] : []),
+    ])
+    const { compensate: given } = options
+    if (isCommand && given === undefined && common.isPivot !== true)
+      throw invalidValue(`${target} is a command, so it needs \`compensate\` or \`pivot: true\``)
+    if (typeof given === 'function')
+      throw invalidValue('`compensate` must be an operation, `{ call, input }` or false')
+    const compensate = given ? ('operation' in given ? { call: given } : given) : undefined
+    const compensation = compensate && this.#checkOperation(compensate.call)
+    if (compensate !== undefined) assertUndoes(compensate, operation)
+    const copy = copyForAttempt(input)
+    return { ...common, kind: 'call', target, operation, input: copy, compensate, compensation }
+  }
+
+  sleep(name: string, until: TimerRequest['until']): Request {
+    return { ...this.#common(name, {}, []), kind: 'sleep', until, types: [], input: until }
+  }
+
+  wait(name: string, given: string | readonly string[], options: Options): Request {
+    const { timeout: until, match } = options
+    const common = this.#common(name, options, ['timeout', 'match'])
+    const types = [given].flat()
+    const unknown = types.find((each) => !Object.hasOwn(this.#workflow.events, each))
+    if (unknown !== undefined)
+      throw invalidValue(`'${unknown}' is not in the workflow's \`events\``)
+    if (until === undefined) throw invalidValue('a wait needs a `timeout`')
+    return { ...common, kind: 'wait', until, types, match, input: [types, until] }
+  }
+
+  child(name: string, child: object, input: unknown, options: Options): Request {
+    assertKnownOptions('options', options, ['compensate'])
+    const items = [copyForAttempt(input)]
+    return { ...this.fanOut(name, child, { ...options, items }), kind: 'child', input: items }
+  }
+
+  fanOut(name: string, child: object, options: Options): ChildRequest {
+    const { items, maxFailures = 0, compensate } = options
+    const common = this.#common(name, options, ['items', 'maxFailures', 'compensate'])
+    const workflow = this.#service.workflows.find((each) => each === child)
+    const job = workflow?.job ?? this.#service.jobs.find((each) => each === child)
+    if (job === undefined)
+      throw invalidValue("its child is not in the service's `workflows` or `jobs`")
+    if (typeof items !== 'function' && !Array.isArray(items))
+      throw invalidValue('`items` must be an array or a function')
+    if (!(maxFailures >= 0)) throw invalidValue('`maxFailures` must be 0 or more')
+    if (compensate !== undefined && compensate !== false)
+      throw invalidValue('`compensate` can only be false. A child has its own compensations')
+    const own = { job, workflow, items, maxFailures, keepsCompleted: compensate === false }
+    return { ...common, ...own, kind: 'fanOut', target: job.name, compensation: 'function' }
+  }
+
+  #common(name: string, options: Options, known: readonly string[]): Common {
+    workflowValues.checkIdentifier(name, 'its name')
+    assertKnownOptions('options', options, known)
+    const { retry, pivot, compensate } = options
+    if (pivot === true && compensate)
+      throw invalidValue('a pivot is never undone. Remove `compensate` or `pivot`')
+    const policy = retry && resolveQueueRetry('options', retry)
+    return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined }
+  }
+
+  /** Returns the operation's name. */
+  #checkOperation(reference: EdgeOperation): string {
+    if (!this.#service.uses.some((edge) => edgeOperations(edge).includes(reference)))
+      throw invalidValue("it calls an operation whose edge is not in the service's `uses`")
+    const { target, operation } = reference
+    if (operation.kind === 'command' && !operation.keyed)
+      throw invalidValue(
+        `${target}.${operation.name} needs an \`idempotencyKey\`, because it is retried`,
+      )
+    return `${target}.${operation.name}`
+  }
+}
+
+function assertUndoes(
+  { call, input }: NonNullable<CallRequest['compensate']>,
+  { target, operation }: EdgeOperation,
+): void {
+  const compensates = call.operation.kind === 'command' ? call.operation.compensates : undefined
+  const isValid =
+    input === undefined
+      ? call.target === target && compensates === operation.name
+      : typeof input === 'function' && call.operation.kind === 'command' && !compensates
+  if (isValid) return
+  throw invalidValue(
+    `\`compensate\` must be the declared compensation of '${operation.name}', or \`{ call, input }\` with another command`,
+  )
+}

@@ -1,0 +1,488 @@
+/**
+ * One attempt of a claimed run. It ends when the run has finished, has to wait, or has had its turn.
+ *
+ * Each round saves the journal, and then begins the actions that the save has recorded. A transaction plans the next
+ * round before its commit, and saves it with its own writes. If it is rolled back, the function is replayed.
+ *
+ * Invariants:
+ *   U1. A step or a call begins only after the save that records it.
+ *   U2. A transaction commits exactly once. If that is in doubt, the next save decides it (S1 in `store.ts`).
+ *   U3. Events cannot keep a transaction from committing. A cancellation rolls it back. So does the run's
+ *       timeout, unless the transaction is the pivot or the last step.
+ *   U4. Once a step has returned, trouble with the database repeats only the save.
+ */
+import { Wakeup } from '../../base/async/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { executeTransaction } from '../../execution/index.ts'
+import {
+  LEASE_MS,
+  type Lease,
+  type Outcome,
+  park,
+  type Release,
+  release,
+  UNCONFIRMED_MS_MAX,
+  type WorkAttempt,
+} from '../../execution/work/index.ts'
+import type { Workflow } from '../../model/index.ts'
+import { isTurnedAway } from '../../rpc/index.ts'
+import type { WorkflowScope } from '../../telemetry/index.ts'
+import { type AttemptOptions, deriveKey, fence, isFenced, WriteRetrier } from '../jobs/index.ts'
+import { isChildMistake, lookAtChildren } from './children.ts'
+import type { Journal } from './journal.ts'
+import { type Action, type EndedAction, recordOutcome, type StepOutcome } from './outcomes.ts'
+import { OutputWriter } from './output-writer.ts'
+import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
+import { Replay, type ReplaySource } from './replay.ts'
+import { RunReporter } from './reporter.ts'
+import { TRANSACTION_MS } from './requests.ts'
+import type { WorkflowRuntime } from './runtime.ts'
+import { outcomeOfScope, StepAttempt, type StepEnvironment, type StopReason } from './steps.ts'
+import { readInbox, readJournal, type Save, toJournal, toSave, toStatements } from './store.ts'
+import { describeProblem, encodeResult } from './values.ts'
+
+/** A plan that is ready to be saved. */
+interface Prepared extends Plan {
+  readonly journal: Journal
+  readonly save: Save
+  /** The number of ended actions that the journal has recorded. */
+  readonly recorded: number
+}
+
+/** After this time, a run gives up its slot when no step is in flight. */
+const TURN_MS = 1_000
+
+/** How often a run with a step in flight looks for events and a cancellation. */
+const POLL_MS = 1_000
+
+const CONNECT_TIMEOUT_MS = 30_000
+
+const NO_REQUESTS: Inbox = { wakes: 0, cancelReason: null, events: [] }
+
+/** Rolls back a transaction that has not failed. */
+class Rollback extends Error {}
+
+/** Ends an attempt that can save nothing more. */
+class LeaseLost extends Error {}
+
+/** Call `run` once. */
+export class WorkflowAttempt implements WorkAttempt {
+  readonly lease: Lease
+  readonly started: Promise<void>
+  hasNewProgress = false
+  readonly #options: AttemptOptions
+  readonly #runtime: WorkflowRuntime
+  readonly #source: ReplaySource
+  readonly #environment: StepEnvironment
+  readonly #reporter: RunReporter
+  readonly #retrier: WriteRetrier
+  readonly #start = Promise.withResolvers<void>()
+  readonly #wakeup = new Wakeup()
+  /** A monotonic time after the claim. */
+  readonly #receivedMs: number
+  readonly #inFlight = new Map<StepAttempt, Promise<void>>()
+  readonly #ended: EndedAction[] = []
+  /** The journal as it was last saved, and the function if it is at that point. */
+  #journal = toJournal(null, null)
+  #replay: Replay | undefined
+  #inbox = NO_REQUESTS
+  #commits: number
+  #stop: Extract<StopReason, 'handover' | 'lost'> | undefined
+  #hasActed = false
+  #hasAbandonedStep = false
+  #lastResult: 'advanced' | 'failed' | undefined
+
+  constructor(options: AttemptOptions, workflow: Workflow, runtime: WorkflowRuntime) {
+    const { serviceContext, claimed, calls } = options
+    const { name, tenant, id, owner, bucket, input, version, context, enqueuedAtMs } = claimed
+    const { service, world } = serviceContext
+    const runId = claimed.runId ?? ''
+    this.#options = options
+    this.#runtime = runtime
+    this.lease = { name, tenant, id, owner, bucket, progress: null }
+    this.started = this.#start.promise
+    this.#commits = claimed.commits
+    this.#receivedMs = world.clock.monotonicMs()
+    this.#source = { service, workflow, runId, principal: context.principal, input, version }
+    this.#reporter = new RunReporter(options, workflow)
+    this.#retrier = new WriteRetrier(world)
+    const output = new OutputWriter({
+      serviceContext,
+      workflow,
+      lease: this.lease,
+      persist: (write) => this.#retrier.persist(write),
+      onSaved: () => runtime.onOutput(id),
+    })
+    // The start time distinguishes a run from an earlier one whose ID is no longer retained. A child has its parent's key.
+    const start = claimed.parent === null ? enqueuedAtMs : claimed.idempotencyKey
+    const keyOf = (step: string): string =>
+      deriveKey(workflow.name, runId, start, this.#journal.header.cycle, step)
+    this.#environment = { serviceContext, calls, workflowName: workflow.name, output, keyOf }
+  }
+
+  interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
+    if (reason === 'handover') this.#retrier.giveUpSoon()
+    if (reason !== 'unconfirmed') this.#stop ??= reason === 'handover' ? reason : 'lost'
+    // Work that cannot be stopped may as well finish. The next save decides whether the lease is really lost.
+    for (const step of this.#inFlight.keys())
+      if (reason !== 'unconfirmed' || step.canStop)
+        step.stop(reason === 'handover' ? reason : 'lost')
+    this.#wakeup.signal()
+  }
+
+  run(): Promise<Outcome> {
+    return this.#reporter.inRun(async () => {
+      try {
+        return await this.#run()
+      } catch (error) {
+        this.#stop ??= 'lost'
+        for (const step of this.#inFlight.keys()) step.stop(this.#stop)
+        await Promise.all(this.#inFlight.values())
+        return await this.#giveUp(error)
+      } finally {
+        this.#retrier.close()
+        this.#start.resolve()
+      }
+    })
+  }
+
+  async #run(): Promise<Outcome> {
+    const { serviceContext, claimed, claimedMs } = this.#options
+    // After a pause, another worker may already have the run.
+    if (this.#receivedMs - claimedMs >= UNCONFIRMED_MS_MAX) throw new LeaseLost()
+    this.#journal = await this.#retrier.persist(() =>
+      readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
+    )
+    if (claimed.wakes > 0) await this.#refresh()
+    recordInterruptions(this.#journal)
+    let saved = await this.#save()
+    while (saved.next.kind === 'continue') {
+      for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
+      if (this.#journal.header.failure !== undefined)
+        for (const step of this.#inFlight.keys())
+          if (step.action.entry.kind === 'step' && !step.action.isCompensation) step.stop('failed')
+      this.#hasActed = true
+      this.#start.resolve()
+      const transaction = saved.actions.find(isTransactional)
+      if (transaction === undefined) await this.#waitForChange(saved.next.wakeAtMs)
+      saved = (transaction && (await this.#transact(transaction))) ?? (await this.#save())
+    }
+    const status = saved.save.row.next_status
+    if (status === 'completed') this.#runtime.onEnded(claimed.id)
+    return {
+      status,
+      isFailure: this.#lastResult === 'failed',
+      hasAdvanced: this.#lastResult === 'advanced',
+    }
+  }
+
+  /** Releases the run with the journal that is stored, if the lease still exists. */
+  async #giveUp(error: unknown): Promise<Outcome> {
+    const isLost = error instanceof LeaseLost
+    if (!isLost) this.#reporter.reportError(undefined, error)
+    const parked = park(
+      { retryingMs: this.#options.claimed.retryingMs ?? 0, jitter: this.#jitter() },
+      error,
+    )
+    let ending: Release = isLost ? { status: 'ready' } : { ...parked, status: 'scheduled' }
+    // An abandoned function ends with its process, which gets as long as after a crash.
+    if (this.#hasAbandonedStep) ending = { status: 'running', due: { inMs: LEASE_MS } }
+    const { database } = this.#options.serviceContext
+    const status = await this.#retrier.persist(() => release(database, 'job', this.lease, ending))
+    if (isLost) this.#reporter.report({ change: 'lease-lost' })
+    return { status, isFailure: false }
+  }
+
+  get #nowMs(): number {
+    return this.#options.serviceContext.world.clock.monotonicMs()
+  }
+
+  #now(): { readonly earliestMs: number; readonly latestMs: number } {
+    const { claimed, claimedMs } = this.#options
+    return {
+      earliestMs: Math.floor(claimed.nowMs + this.#nowMs - this.#receivedMs),
+      latestMs: Math.ceil(claimed.nowMs + 1 + this.#nowMs - claimedMs),
+    }
+  }
+
+  #jitter(): number {
+    return (1 + this.#options.serviceContext.world.random.float()) / 2
+  }
+
+  /** Records the ended actions in a copy of the journal, and plans the next round. */
+  async #prepare(transaction?: EndedAction): Promise<Prepared> {
+    const { serviceContext, claimed, job } = this.#options
+    const { workflow } = this.#source
+    const replay = this.#replay ?? (await Replay.of(this.#source, this.#journal))
+    this.#replay = undefined
+    const journal = this.#journal.copy()
+    const recorded = this.#ended.length
+    for (const each of this.#ended) recordOutcome(journal, each)
+    if (transaction !== undefined) recordOutcome(journal, transaction)
+    const isTurnOver =
+      this.#hasActed && this.#inFlight.size === 0 && this.#nowMs - this.#receivedMs >= TURN_MS
+    const isStopping = this.#stop !== undefined || serviceContext.shutdown?.deadline !== undefined
+    const now = this.#now()
+    const planned = await plan(journal, replay, {
+      source: this.#source,
+      inbox: this.#inbox,
+      clock: serviceContext.world.clock,
+      startedAtMs: claimed.enqueuedAtMs,
+      now,
+      mayStart: !isTurnOver && !isStopping,
+      isInTransaction: transaction !== undefined,
+      mayCommit: claimed.parent?.mayUndo !== true,
+    })
+    const retryingMs = (this.#hasActed ? null : claimed.retryingMs) ?? 0
+    const { due } = park(
+      { retryingMs, jitter: planned.next.kind === 'park' ? this.#jitter() : 0 },
+      '',
+    )
+    const save = toSave(journal, {
+      ...planned,
+      lease: this.lease,
+      commits: this.#commits,
+      job,
+      inbox: this.#inbox,
+      timeoutMs: workflow.timeoutMs,
+      nowMs: now.earliestMs,
+      parked: { sinceMs: now.earliestMs - retryingMs, untilMs: now.latestMs + (due?.inMs ?? 0) },
+    })
+    return { ...planned, journal, save, recorded }
+  }
+
+  /** Plans and saves the next round, again if the run was canceled or woken meanwhile. */
+  async #save(): Promise<Prepared> {
+    for (;;) {
+      if (this.#stop !== undefined && this.#hasAbandonedStep) throw new LeaseLost()
+      const prepared = await this.#prepare()
+      // A transaction has no effect unless its own save commits, so it needs none before it.
+      if (!prepared.journal.isChanged && prepared.next.kind === 'continue')
+        return this.#accept(prepared, 0)
+      if (await this.#write(prepared.save)) return this.#accept(prepared, 1)
+      if (!(await this.#refresh())) throw new LeaseLost()
+    }
+  }
+
+  async #write(save: Save): Promise<boolean> {
+    const { serviceContext, claimed } = this.#options
+    // The end of a child can wait for the row of its parent.
+    const isAlone =
+      save.statements.length > 0 ||
+      (claimed.parent !== null && save.row.next_status === 'completed')
+    if (!isAlone && (await this.#runtime.groupCommit.save(save))) return true
+    try {
+      await this.#retrier.persist(() =>
+        serviceContext.database.queryAll(toStatements(save), { isAtomic: true }),
+      )
+      return true
+    } catch (error) {
+      if (isFenced(error)) return false
+      throw error
+    }
+  }
+
+  /** Adopts a plan that has been saved, or that has changed nothing, and reports it. */
+  #accept(prepared: Prepared, commits: number): Prepared {
+    const { journal, replay, recorded } = prepared
+    const { events } = this.#inbox
+    this.#commits += commits
+    this.#journal = journal
+    this.#replay = replay
+    this.#ended.splice(0, recorded)
+    if (journal.takenEvents.length > 0)
+      this.#inbox = {
+        ...this.#inbox,
+        events: events.filter(({ number }) => !journal.takenEvents.includes(number)),
+      }
+    this.#reporter.reportSaved(journal, prepared)
+    return prepared
+  }
+
+  /** Reads the events and the cancellation. Returns true if they have changed. */
+  async #refresh(): Promise<boolean> {
+    const { database } = this.#options.serviceContext
+    const known = this.#inbox
+    const found = await this.#retrier.persist(() =>
+      readInbox(database, this.lease, this.#commits, known),
+    )
+    if (found === undefined) throw new LeaseLost()
+    this.#inbox = found
+    return found !== known
+  }
+
+  /** Waits until an action ends or a timer is due, or else looks for events and a cancellation. */
+  async #waitForChange(wakeAtMs: number): Promise<void> {
+    const { timers } = this.#options.serviceContext.world
+    const untilMs = this.#nowMs + Math.min(POLL_MS, Math.max(1, wakeAtMs - this.#now().earliestMs))
+    while (this.#ended.length === 0 && this.#nowMs < untilMs)
+      await this.#wakeup.wait(timers, Math.ceil(untilMs - this.#nowMs))
+    if (this.#ended.length === 0) await this.#refresh()
+  }
+
+  #launch(action: Action): void {
+    const step = new StepAttempt(action, this.#environment)
+    const startedMs = this.#nowMs
+    const run = async (): Promise<void> => {
+      const outcome = await this.#reporter.inStep(action, (scope) => step.run(scope))
+      this.#inFlight.delete(step)
+      this.#hasAbandonedStep ||= step.isAbandoned
+      this.#ended.push(this.#toEnded(action, outcome, startedMs))
+      this.#wakeup.signal()
+    }
+    if (this.#stop !== undefined) step.stop(this.#stop)
+    this.#inFlight.set(step, run())
+  }
+
+  #toEnded(action: Action, outcome: StepOutcome, startedMs: number): EndedAction {
+    const isError = outcome.kind === 'error'
+    if (outcome.kind === 'ok' || (isError && outcome.isFailure))
+      this.#lastResult = isError ? 'failed' : 'advanced'
+    const times = { atMs: this.#now().earliestMs, durationMs: this.#nowMs - startedMs }
+    return { ...action, ...times, outcome, jitter: isError ? this.#jitter() : 0 }
+  }
+
+  /** Runs an action in a transaction. Returns the next plan if it has committed. */
+  async #transact(action: Action): Promise<Prepared | undefined> {
+    const startedMs = this.#nowMs
+    let prepared: Prepared | undefined
+    const outcome = await this.#reporter.inStep(action, async (scope) => {
+      const attempt = { hasBegun: false }
+      try {
+        prepared = await this.#commit(action, scope, attempt)
+        return undefined
+      } catch (error) {
+        return this.#afterRollback(action, error, scope, attempt.hasBegun)
+      }
+    })
+    if (prepared !== undefined) return this.#accept(prepared, 1)
+    if (outcome !== undefined) this.#ended.push(this.#toEnded(action, outcome, startedMs))
+    return undefined
+  }
+
+  async #commit(
+    action: Action,
+    scope: WorkflowScope,
+    attempt: { hasBegun: boolean },
+  ): Promise<Prepared> {
+    const { serviceContext } = this.#options
+    const lease = { ...this.lease, commits: this.#commits }
+    const timeoutMs = timeoutMsOf(action)
+    const hasSnapshot =
+      (serviceContext.service.db.isolation ?? 'read committed') !== 'read committed'
+    // The heartbeat skips a locked row, and a rollback renews nothing.
+    if (hasSnapshot)
+      await serviceContext.database.queryAll([fence(lease, ['extend', timeoutMs, null])])
+    const work: Parameters<typeof executeTransaction<Prepared>>[2] = async (tx, context) => {
+      attempt.hasBegun = true
+      // Above read committed, an event or a renewal during the transaction would be a serialization failure.
+      if (hasSnapshot) await tx.queryAll([fence(lease, ['lock'])])
+      delete scope.abortCode
+      let outcome: StepOutcome
+      try {
+        outcome = await this.#execute(action, tx, context)
+      } finally {
+        // The step may abort the run only if none of its statements fails.
+        if (scope.abortCode !== undefined) await tx.sendDeferred()
+      }
+      if (outcomeOfScope(scope) !== undefined) throw new Rollback()
+      const next = await this.#prepare(this.#toEnded(action, outcome, this.#nowMs))
+      if (next.isOverdue) throw new Rollback()
+      for (const statement of toStatements(next.save)) tx.beforeCommit(statement)
+      return next
+    }
+    return executeTransaction(serviceContext, timeoutMs, work, {
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+    })
+  }
+
+  async #execute(
+    action: Action,
+    tx: Transaction,
+    context: { readonly tx: unknown },
+  ): Promise<StepOutcome> {
+    const { request, isCompensation, output } = action
+    const { serviceContext, claimed } = this.#options
+    if ('items' in request) {
+      const { name, tenant, id } = claimed
+      const { cycle, pivot } = this.#journal.header
+      const key = this.#environment.keyOf(request.name)
+      return lookAtChildren({
+        ...action,
+        request,
+        serviceContext,
+        runtime: this.#runtime,
+        tx,
+        executor: context.tx,
+        parent: { name, tenant, id, runId: this.#source.runId, cycle, key },
+        hasPassedPivot: pivot === 'passed',
+        wakes: this.#inbox.wakes,
+        onInvalid: (error) => tx.afterCommit(() => this.#reporter.reportError(request.name, error)),
+      })
+    }
+    assert('work' in request, 'the planner ends timers itself')
+    // The functions were declared for this workflow's contract and database.
+    if (isCompensation) await request.compensate?.({ ...context, output } as never)
+    const value = isCompensation ? undefined : await request.work(context as never)
+    try {
+      return { kind: 'ok', output: encodeResult(value, 'its result') }
+    } catch (error) {
+      await this.#parkFor(action, error)
+      throw new Rollback()
+    }
+  }
+
+  /** Nothing has happened, so a corrected release can simply run the step. */
+  async #parkFor({ request }: Action, error: unknown): Promise<undefined> {
+    this.#replay ??= await Replay.of(this.#source, this.#journal)
+    this.#replay.reportMistake(`Step '${request.name}': ${describeProblem(error)}`)
+    return undefined
+  }
+
+  async #afterRollback(
+    action: Action,
+    thrown: unknown,
+    scope: WorkflowScope,
+    hasBegun: boolean,
+  ): Promise<StepOutcome | undefined> {
+    const cause = findDatabaseError(thrown)
+    if (isFenced(thrown)) {
+      if (await this.#refresh()) return undefined
+      return {
+        kind: 'mistake',
+        message: 'a step cannot cancel its own run. Call `w.abort(code)` instead',
+      }
+    }
+    const own = cause === undefined ? outcomeOfScope(scope) : undefined
+    if (own !== undefined || thrown instanceof Rollback) return own
+    if ('items' in action.request && isChildMistake(thrown)) return this.#parkFor(action, thrown)
+    const isUnknown = isHoldfastError(thrown, 'HF_DB_COMMIT_UNKNOWN')
+    // COMMIT carries the deferred statements, so a timeout during it is the step's too.
+    const isTimeout =
+      hasBegun &&
+      isHoldfastError(isUnknown ? findDatabaseError(thrown.cause) : cause, 'HF_DB_TIMEOUT')
+    const detail = `step '${action.request.name}' did not finish within its \`timeout\` of ${timeoutMsOf(action)} ms`
+    const error = isTimeout
+      ? new HoldfastError('HF_WORKFLOW_STEP_TIMEOUT', { detail })
+      : (cause ?? thrown)
+    const isFailure = isTimeout || (hasBegun && !isUnknown && !isTurnedAway(error))
+    return { kind: 'error', error, isFailure, mayHaveEffect: false }
+  }
+}
+
+function timeoutMsOf({ request }: Action): number {
+  return 'timeoutMs' in request ? request.timeoutMs : 6 * TRANSACTION_MS
+}
+
+/** The worker that has left an attempt in flight may still be alive and send it later, so its outcome is unknown. */
+function recordInterruptions(journal: Journal): void {
+  for (const entry of journal.entries.filter(({ isInFlight }) => isInFlight)) {
+    const { compensating, sentAtMs } = entry
+    const effect =
+      compensating?.input === undefined
+        ? sentAtMs !== undefined && entry.wasRefused !== true && { mayHaveEffect: true }
+        : { compensating: { ...compensating, mayHaveEffect: true } }
+    journal.set(entry, { isInFlight: undefined, ...effect })
+  }
+}

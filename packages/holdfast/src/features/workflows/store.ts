@@ -1,0 +1,285 @@
+/**
+ * Reads and saves the journal of a claimed run.
+ *
+ * Invariants:
+ *   S1. A save applies only if the attempt still owns the row, and the row has exactly the saves that the attempt
+ *       knows of. Repeating a save whose outcome is unknown is therefore safe.
+ *   S2. A save applies only if the plan knew whether the run is canceled. So each race with a cancellation has one winner.
+ *   S3. A run that was woken after its worker last looked becomes ready instead of waiting. A timeout is not saved at all.
+ *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
+ */
+import {
+  atMs,
+  type Database,
+  epochMs,
+  inMs,
+  isHeldSql,
+  queryByIndex,
+  type Statement,
+} from '../../db/index.ts'
+import type { Lease } from '../../execution/work/index.ts'
+import type { Job } from '../../model/index.ts'
+import { type Checkpoint, type Entry, Journal } from './journal.ts'
+import type { Inbox, Next } from './planner.ts'
+
+/** The recent entries are archived when the checkpoint would be longer than this. */
+const CHECKPOINT_CHARS_MAX = 6_000
+
+/** The columns of one save. */
+interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
+  readonly commits: number
+  readonly seen_wakes: number
+  readonly is_cancel_seen: boolean
+  readonly depends_on_events: boolean
+  readonly checkpoint: string
+  readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
+  readonly wake_ms: number | null
+  readonly priority: number
+  readonly has_advanced: boolean
+  readonly error: string | null
+  readonly failures: number
+  readonly since_ms: number | null
+  readonly result: string | null
+}
+
+const TYPES: Readonly<Record<keyof Row, string>> = {
+  name: 'text',
+  tenant: 'text',
+  id: 'uuid',
+  owner: 'text',
+  commits: 'int',
+  seen_wakes: 'int',
+  is_cancel_seen: 'boolean',
+  depends_on_events: 'boolean',
+  checkpoint: 'text',
+  next_status: 'text',
+  wake_ms: 'float8',
+  priority: 'int',
+  has_advanced: 'boolean',
+  error: 'text',
+  failures: 'int',
+  since_ms: 'float8',
+  result: 'text',
+}
+
+// `Object.keys` loses the type of the keys.
+const COLUMNS = Object.keys(TYPES) as (keyof Row)[]
+
+/** One save of a journal. */
+export interface Save {
+  readonly row: Row
+  /** The changes to other tables, which commit with the row. */
+  readonly statements: readonly Statement[]
+}
+
+/** Describes the save that follows a plan. */
+export interface SaveOptions {
+  readonly lease: Lease
+  readonly commits: number
+  readonly job: Job
+  readonly inbox: Inbox
+  readonly next: Next
+  readonly dependsOnEvents: boolean
+  /** The workflow's `timeout`, for the next cycle. */
+  readonly timeoutMs: number | undefined
+  readonly nowMs: number
+  /** For a parked run, when its problem began and when it is offered again. */
+  readonly parked: { readonly sinceMs: number; readonly untilMs: number }
+}
+
+const ARCHIVE = `
+  insert into hf.workflow_step (run, name, entry)
+  select $1::uuid, name, entry::json from unnest($2::text[], $3::text[]) as given(name, entry)
+  on conflict (run, name) do update set entry = excluded.entry`
+
+// Events that no wait ever takes must not fill up a run that never ends.
+const BEGIN_CYCLE = `
+  with steps as (delete from hf.workflow_step where run = $3::uuid), output as (delete from hf.workflow_output where run = $3::uuid),
+    events as (delete from hf.workflow_event where run = $3::uuid and received_at < ${inMs('(-$6::float8)')})
+  update hf.job set input = $4::text::json, version = $5 where (name, tenant, id) = ($1, $2, $3::uuid)`
+
+/** Returns the save of a journal, which it may mark as archived. */
+export function toSave(journal: Journal, options: SaveOptions): Save {
+  const { lease, job, inbox, next, timeoutMs, nowMs } = options
+  const { name, tenant, id, owner } = lease
+  const statements: Statement[] = []
+  const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
+  const { header, takenEvents, restartedSteps, recentEntries } = journal
+  const write = (entries: readonly Entry[]): string =>
+    JSON.stringify({ ...header, entries, hasArchive: journal.hasArchive || undefined })
+  let checkpoint = write(recentEntries)
+  if (next.kind === 'again') {
+    checkpoint = JSON.stringify({
+      cycle: header.cycle + 1,
+      startedAtMs: Math.max(nowMs, next.wakeAtMs),
+      timeoutMs,
+    })
+    add(BEGIN_CYCLE, name, tenant, id, next.input.text ?? null, job.version, job.retentionMs)
+  } else if (checkpoint.length > CHECKPOINT_CHARS_MAX && recentEntries.length > 0) {
+    const names = recentEntries.map((each) => each.name)
+    add(
+      ARCHIVE,
+      id,
+      names,
+      recentEntries.map((each) => JSON.stringify(each)),
+    )
+    journal.archive()
+    checkpoint = write([])
+  }
+  if (takenEvents.length > 0)
+    add(
+      'delete from hf.workflow_event where run = $1::uuid and number = any($2::int[])',
+      id,
+      takenEvents,
+    )
+  if (restartedSteps.length > 0)
+    add(
+      'delete from hf.workflow_output where run = $1::uuid and step = any($2::text[])',
+      id,
+      restartedSteps,
+    )
+  const guard = {
+    commits: options.commits,
+    seen_wakes: inbox.wakes,
+    is_cancel_seen: inbox.cancelReason !== null,
+    depends_on_events: options.dependsOnEvents,
+  }
+  const row = { name, tenant, id, owner, checkpoint, ...guard, ...queueColumns(journal, options) }
+  return { row, statements }
+}
+
+/** A run that has begun precedes its account's backlog, unless it is failing. */
+function queueColumns(journal: Journal, { next, parked }: SaveOptions) {
+  const hasEnded = next.kind === 'finish' || next.kind === 'again'
+  const [failing] = hasEnded
+    ? []
+    : journal.failingEntries.toSorted((one, other) => one.setback.sinceMs - other.setback.sinceMs)
+  const columns = {
+    wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : null,
+    priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
+    has_advanced: journal.notices.some(({ change }) => /^step-comp/.test(change)),
+    error: failing === undefined ? null : `Step '${failing.name}': ${failing.setback.error}`,
+    failures: failing?.setback.failures ?? 0,
+    since_ms: failing?.setback.sinceMs ?? null,
+    result: null,
+  }
+  if (next.kind === 'finish') {
+    const error = journal.header.failure?.message ?? null
+    return { ...columns, next_status: 'completed', error, result: next.result || null } as const
+  }
+  if (next.kind === 'park') {
+    const times = { since_ms: parked.sinceMs, wake_ms: next.needsOperator ? null : parked.untilMs }
+    return { ...columns, ...times, next_status: 'parked', error: next.reason } as const
+  }
+  const statuses = {
+    continue: 'running',
+    yield: 'ready',
+    suspend: 'scheduled',
+    again: 'scheduled',
+  } as const
+  return { ...columns, next_status: statuses[next.kind] }
+}
+
+// A run that continues changes no indexed column. The heartbeat renews its lease.
+function assignmentsSql(given: (column: keyof Row) => string): string {
+  const [next, sinceMs] = [given('next_status'), given('since_ms')]
+  const isWoken = `${next} in ('scheduled', 'parked') and job.wakes <> ${given('seen_wakes')}`
+  return `checkpoint = ${given('checkpoint')}::json, commits = ${given('commits')} + 1, result = ${given('result')}::json,
+    error = ${given('error')}, failures = ${given('failures')},
+    status = case when ${isWoken} then 'ready' else ${next} end, owner = case when ${next} = 'running' then job.owner end,
+    wake_at = case when ${next} = 'running' then job.wake_at when ${next} = 'ready' or ${isWoken} then clock_timestamp()
+      when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp()) end,
+    expires_at = case when ${next} = 'completed' then ${inMs('job.retention_ms')} end,
+    priority = case when ${next} = 'running' then job.priority else ${given('priority')} end,
+    crashes = case when ${given('has_advanced')} or ${next} in ('scheduled', 'completed') then 0 else job.crashes end,
+    retrying_since = ${atMs(sinceMs)}, setback_at = case when ${sinceMs} is not null then now() end`
+}
+
+function guardSql(given: (column: keyof Row) => string): string {
+  return `job.owner = ${given('owner')} and not job.is_canceled and (
+    job.commits = ${given('commits')} and (job.cancel_reason is not null) = ${given('is_cancel_seen')}
+      and (job.wakes = ${given('seen_wakes')} or not ${given('depends_on_events')})
+    or job.commits = ${given('commits')} + 1 and job.checkpoint::text = ${given('checkpoint')})`
+}
+
+const parameter = (column: keyof Row): string => `$${COLUMNS.indexOf(column) + 1}::${TYPES[column]}`
+
+// See `features/jobs/lease.ts` for why it is an upsert.
+const SAVE = `
+  with held as (
+    insert into hf.job as job (name, tenant, id, status) values ($1::text, $2::text, $3::uuid, 'canceled')
+    on conflict (name, tenant, id) do update set ${assignmentsSql(parameter)} where ${guardSql(parameter)} returning status)
+  select hf.assert_job_held(exists (select from held where status <> 'canceled'))`
+
+/** Returns the statements of a save. Unless it applies, they fail with an error for which `isFenced` is true. */
+export function toStatements({ row, statements }: Save): readonly Statement[] {
+  const params = COLUMNS.map((column) => row[column])
+  return [{ text: SAVE, params, isPlannedOnce: true }, ...statements]
+}
+
+const field = (column: keyof Row): string => `given.${column}`
+
+const SAVE_GROUP = `
+  update hf.job as job set ${assignmentsSql(field)}
+  from json_to_recordset($1::text::json) as given(${COLUMNS.map((each) => `${each} ${TYPES[each]}`).join(', ')}),
+    lateral (select ctid from hf.job where (name, tenant, id) = (given.name, given.tenant, given.id) for no key update skip locked) as locked
+  where job.ctid = locked.ctid and ${guardSql(field)} and ${isHeldSql('job.bucket')} returning given.id::text, given.owner`
+
+/** Applies the saves whose rows are not locked, with one commit, and returns them. They have no other statements. */
+export async function saveGroup<S extends Save>(
+  database: Database,
+  saves: readonly S[],
+): Promise<S[]> {
+  const params = [JSON.stringify(saves.map(({ row }) => row))]
+  const { rows } = await queryByIndex<Row>(database, {
+    text: SAVE_GROUP,
+    params,
+    isPlannedOnce: true,
+  })
+  return saves.filter(({ row }) =>
+    rows.some(({ id, owner }) => id === row.id && owner === row.owner),
+  )
+}
+
+const READ_INBOX = `
+  select wakes, cancel_reason as "cancelReason", (select coalesce(json_agg(json_build_object('number', number, 'type', type,
+      'version', version, 'payload', payload, 'receivedAtMs', ${epochMs('received_at')}) order by number), '[]')
+    from hf.workflow_event where run = $3::uuid and wakes <> $6::int) as events
+  from hf.job where (name, tenant, id) = ($1, $2, $3::uuid) and owner = $4 and commits = $5 and not is_canceled`
+
+/** Returns what others have asked of a run, or `undefined` if the attempt can no longer save it (S1). */
+export async function readInbox(
+  database: Database,
+  { name, tenant, id, owner }: Lease,
+  commits: number,
+  known: Inbox,
+): Promise<Inbox | undefined> {
+  const params = [name, tenant, id, owner, commits, known.wakes]
+  const {
+    rows: [found],
+  } = await queryByIndex<Inbox>(database, { text: READ_INBOX, params, isPlannedOnce: true })
+  return found?.wakes === known.wakes ? known : found
+}
+
+/** Returns the SQL for the archived entries of the run with an ID, as JSON text. */
+export const selectArchive = (id: string): string =>
+  `(select json_agg(entry)::text from hf.workflow_step where run = ${id})`
+
+/** Parses a checkpoint and the result of `selectArchive`. */
+export function toJournal(checkpoint: string | null, archive: string | null): Journal {
+  const parsed: Checkpoint = JSON.parse(checkpoint ?? '{"cycle":0}')
+  return Journal.of(parsed, JSON.parse(archive ?? '[]'))
+}
+
+/** Returns the journal of a claimed run. @throws HF_DB_* */
+export async function readJournal(
+  database: Database,
+  id: string,
+  checkpoint: string | null,
+): Promise<Journal> {
+  const journal = toJournal(checkpoint, null)
+  if (!journal.hasArchive) return journal
+  const statement = { text: `select ${selectArchive('$1::uuid')} as archive`, params: [id] }
+  const { rows } = await queryByIndex<{ archive: string | null }>(database, statement)
+  return toJournal(checkpoint, rows[0]?.archive ?? null)
+}

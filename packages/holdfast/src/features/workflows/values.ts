@@ -1,0 +1,105 @@
+/**
+ * Converts the values that a run stores to and from text.
+ *
+ * Results have no schema, so they are JSON in which a tag such as `{"~date": …}` stands for what JSON would change.
+ */
+import { isDeepStrictEqual, types } from 'node:util'
+import { isHoldfastError } from '../../base/errors/index.ts'
+import { describeError, StoredValues } from '../../execution/background/index.ts'
+import type { Job } from '../../model/index.ts'
+import { isPlainObject, serialize } from '../../model/serialization/index.ts'
+
+const BYTES_MAX = 1024 * 1024
+
+/** Its functions throw HF_WORKFLOW_INVALID. */
+export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
+
+const { invalidValue, serializeBounded } = workflowValues
+
+/** Returns a value as JSON text, which is empty for `undefined`. @throws HF_WORKFLOW_INVALID */
+export function encodeResult(value: unknown, what: string): string {
+  if (value === undefined) return ''
+  let text: string
+  try {
+    text = JSON.stringify(value, replace) ?? ''
+  } catch (cause) {
+    const [reason] = String(Object(cause).message).split('\n', 1)
+    throw invalidValue(`${what} cannot be stored: ${reason}. Return only plain data`, cause)
+  }
+  if (Buffer.byteLength(text) <= BYTES_MAX) return text
+  throw invalidValue(`${what} has more than 1 MiB. Save it elsewhere, and return its ID`)
+}
+
+/** Reverses `encodeResult`. Each call returns a new copy. */
+export function decodeResult(text: string | null | undefined): unknown {
+  if (!text) return undefined
+  return text.includes('"~') ? JSON.parse(text, revive) : JSON.parse(text)
+}
+
+function replace(this: unknown, key: string, json: unknown): unknown {
+  const value: unknown = Reflect.get(Object(this), key)
+  if (types.isDate(value)) return { '~date': json }
+  if (typeof json === 'bigint') return { '~bigint': String(json) }
+  if (typeof json === 'number' && !Number.isFinite(json)) return { '~number': String(json) }
+  if (json === undefined && Array.isArray(this)) return { '~undefined': true }
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) return json
+  if (hasHiddenState(json)) throw new TypeError(`it has an instance of ${json.constructor.name}`)
+  if (!Object.keys(json).some((name) => name.startsWith('~'))) return json
+  return Object.fromEntries(
+    Object.entries(json).map(([name, each]) => [name.replace(/^~/, '~~'), each]),
+  )
+}
+
+/** True for an object such as a `Map` or a `Response`, whose JSON would be empty or incomplete. */
+function hasHiddenState(value: object): boolean {
+  if (isPlainObject(value)) return false
+  if (types.isPromise(value) || types.isNativeError(value)) return true
+  for (let each = Object.getPrototypeOf(value); each !== null; each = Object.getPrototypeOf(each)) {
+    const properties = Object.entries(Object.getOwnPropertyDescriptors(each))
+    if (properties.some(([name, property]) => 'get' in property && name !== '__proto__'))
+      return true
+  }
+  return false
+}
+
+function revive(_key: string, json: unknown): unknown {
+  if (!isPlainObject(json)) return json
+  if ('~date' in json) return new Date(String(json['~date']))
+  if ('~bigint' in json) return BigInt(String(json['~bigint']))
+  if ('~number' in json) return Number(json['~number'])
+  if ('~undefined' in json) return undefined
+  return Object.fromEntries(
+    Object.entries(json).map(([name, each]) => [name.replace(/^~~/, '~'), each]),
+  )
+}
+
+/** The input of a cycle. */
+export interface EncodedInput {
+  readonly text: string | undefined
+  /** The text before the schema's defaults were applied. */
+  readonly passedText: string | undefined
+  readonly parsed: unknown
+}
+
+/**
+ * Validates an input. It is stored with its defaults, because a default can be random. A schema that does not accept
+ * its own output unchanged has to parse the original again.
+ *
+ * @throws HF_WORKFLOW_INVALID
+ */
+export async function encodeInput(job: Job, input: unknown): Promise<EncodedInput> {
+  const { text, parsed } = await serializeBounded(
+    job.input,
+    input,
+    `the input of '${job.workflow}'`,
+  )
+  const again = await serialize(job.input, parsed, 'stored')
+  const isStable = again.issues === undefined && isDeepStrictEqual(again.parsed, parsed)
+  return { text: isStable ? again.text : text, passedText: text, parsed }
+}
+
+/** Describes an error of Holdfast's own checks without its code and its general advice. */
+export function describeProblem(error: unknown): string {
+  const isCheck = isHoldfastError(error) && error.code.endsWith('_INVALID')
+  return describeError(isCheck ? error.detail : error)
+}

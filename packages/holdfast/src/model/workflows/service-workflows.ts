@@ -1,0 +1,40 @@
+/**
+ * Connects a service with its workflows.
+ */
+import { invalidDeclaration } from '../options.ts'
+import { subscribe, type Subscription } from '../subscription.ts'
+import { eventSourcesOf, type Workflow } from './workflow.ts'
+
+/** Checks a service's `workflows`. @throws HF_DECLARATION_INVALID */
+export function assertWorkflowsBelong(service: string, workflows: readonly Workflow[]): void {
+  const where = `service '${service}'`
+  for (const [index, { name, job }] of workflows.entries()) {
+    if (job.service !== service)
+      throw invalidDeclaration(where, `workflow '${name}' is declared for '${job.service}'`)
+    if (workflows.findIndex((each) => each.name === name) !== index)
+      throw invalidDeclaration(where, `two workflows are named '${name}'`)
+  }
+}
+
+/** Marks the subscriptions to events that workflows wait for, and adds the missing ones. */
+export function withWorkflowSubscriptions(
+  subscriptions: readonly Subscription[],
+  workflows: readonly Workflow[],
+): readonly Subscription[] {
+  const awaited = new Map(workflows.flatMap(eventSourcesOf).map((each) => [nameOf(each), each]))
+  const missing = [...awaited]
+    .filter(([name]) => !subscriptions.some((each) => nameOf(each) === name))
+    .map(([, { event, shardBy }]) =>
+      Object.assign(
+        subscribe(event, () => {}),
+        shardBy && { shardBy },
+      ),
+    )
+  return [...subscriptions, ...missing].map((each) =>
+    awaited.has(nameOf(each)) ? Object.assign({ isAwaitedByWorkflow: true }, each) : each,
+  )
+}
+
+function nameOf({ event }: Pick<Subscription, 'event'>): string {
+  return `${event.contract}.${event.name}`
+}

@@ -1,0 +1,139 @@
+/**
+ * The `workflows` object of a handler's context, which starts, reads, awaits and cancels runs.
+ */
+import type { Duration } from '../../base/time/index.ts'
+import type { ListOptions } from '../jobs/job-client.ts'
+
+/** Identifies a declared workflow, and carries the types of its input, result, events and output. */
+export interface WorkflowReference<
+  Input = never,
+  Result = unknown,
+  Events = unknown,
+  Chunk = unknown,
+> {
+  readonly name: string
+  /** Never present at run time. */
+  readonly '~workflow'?: (input: Input) => { result: Result; events: Events; chunk: Chunk }
+}
+
+/** Every `WorkflowStatus`. */
+export const WORKFLOW_STATUSES = [
+  'running',
+  'compensating',
+  'completed',
+  'compensated',
+  'abandoned',
+] as const
+
+/** The last three are final, except that a parent can undo its completed child. Only an operator abandons a run. */
+export type WorkflowStatus = (typeof WORKFLOW_STATUSES)[number]
+
+/** Why a run is compensated. */
+export interface WorkflowFailure {
+  /**
+   * - `refused`: a call returned a business error that the function did not catch.
+   * - `failed`: a step used up its retries or a child did not complete, and the function did not catch that.
+   * - `aborted`: the function or a step called `abort`.
+   * - `timeout`: the workflow's `timeout` has passed.
+   * - `canceled`: a handler, an operator or its parent canceled the run.
+   */
+  readonly reason: 'refused' | 'failed' | 'aborted' | 'timeout' | 'canceled'
+  /** The name of the step, if one was the cause. */
+  readonly step?: string | undefined
+  /** The code of the business error, or the code that was passed to `abort`. */
+  readonly code?: string | undefined
+  /** The data of the business error. */
+  readonly data?: unknown
+  /** A description for operators. */
+  readonly message: string
+}
+
+/** A run at one moment. */
+export interface WorkflowSnapshot<Result> {
+  readonly id: string
+  readonly status: WorkflowStatus
+  /** The ID of the principal who started the run. Check it before you show the run to a user. */
+  readonly startedBy: string | undefined
+  /** The names of up to ten steps that the run is at. It is empty until the run first saves its progress. */
+  readonly steps: readonly string[]
+  /** What the function has returned, if the status is `completed`. */
+  readonly result: Result | undefined
+  /** Set if the status is `compensating` or `compensated`. */
+  readonly failure: WorkflowFailure | undefined
+  /** Set if the run needs a fix or an operator, or has been retrying for 10 minutes. */
+  readonly stuckReason: string | undefined
+}
+
+/** The result of starting a run. */
+export interface StartedWorkflow {
+  readonly id: string
+  /** False if the run had already been started with the same input. */
+  readonly isNew: boolean
+}
+
+/**
+ * The result of canceling a run.
+ *
+ * - `canceled`: the run is or will be compensated.
+ * - `pending`: its pivot is in progress. It is compensated only if the pivot fails.
+ * - `too-late`: it has passed its pivot, has completed or was abandoned. If it later calls `again`,
+ *   the next cycle is canceled before its first step.
+ * - `not-found`: no run has this ID.
+ */
+export type CancelWorkflowResult = 'canceled' | 'pending' | 'too-late' | 'not-found'
+
+/** Reads the runs of this service. Each tenant has its own IDs, and sees only its own runs. */
+export interface WorkflowReader {
+  /** Returns a run, or `undefined` if it has not started or is no longer retained. */
+  get<Result>(
+    workflow: WorkflowReference<never, Result>,
+    id: string,
+  ): Promise<WorkflowSnapshot<Result> | undefined>
+  /** Lists runs in the order of their IDs. @throws HF_WORKFLOW_INVALID (effect none) if an option is invalid. */
+  list<Result>(
+    workflow: WorkflowReference<never, Result>,
+    options?: ListOptions<WorkflowStatus>,
+  ): Promise<WorkflowSnapshot<Result>[]>
+}
+
+/** Starts, informs and cancels runs in a transaction. Nothing changes unless it commits. */
+export interface WorkflowWriter extends WorkflowReader {
+  /**
+   * Starts a run for the current principal. Starting the same ID again has no effect.
+   *
+   * @throws HF_WORKFLOW_INVALID (effect none) if the input or the ID is invalid.
+   * @throws HF_WORKFLOW_CONFLICT (effect none) if the ID was started with another input or by another user.
+   */
+  start<Input>(workflow: WorkflowReference<Input>, input: NoInfer<Input>): Promise<StartedWorkflow>
+  /**
+   * Sends one of the workflow's `events` to a run, which keeps it until a `wait` takes it. `not-started` means that
+   * it is kept in case the run starts. `too-late` means that the run has ended or is being compensated. Both are logged.
+   *
+   * @throws HF_WORKFLOW_INVALID (effect none) if the type, the payload or the ID is invalid.
+   * @throws HF_WORKFLOW_EVENTS_FULL (effect none) if the run holds 1,000 events or 4 MiB that no wait has taken.
+   */
+  send<Events, Type extends keyof Events & string>(
+    workflow: WorkflowReference<never, unknown, Events>,
+    id: string,
+    type: Type,
+    payload: NoInfer<Events[Type]>,
+  ): Promise<'sent' | 'not-started' | 'too-late'>
+  /** Cancels a run. A step that is running gets its `signal` aborted within about a second. */
+  cancel(workflow: WorkflowReference, id: string): Promise<CancelWorkflowResult>
+}
+
+/** Reads and awaits runs in a prepare phase, which holds no transaction. */
+export interface WorkflowWaiter extends WorkflowReader {
+  /**
+   * Waits until a run has ended or `timeout` has passed, and then returns it like `get`. Check
+   * the `status` of the result. The wait also ends shortly before the request's deadline.
+   *
+   * @param options - `timeout` defaults to 60 seconds. With `step`, the wait also ends when the run has
+   *   reached the step with this name in its current cycle, and `hasReachedStep` says whether it has.
+   */
+  wait<Result>(
+    workflow: WorkflowReference<never, Result>,
+    id: string,
+    options?: { readonly timeout?: Duration; readonly step?: string },
+  ): Promise<(WorkflowSnapshot<Result> & { readonly hasReachedStep?: boolean }) | undefined>
+}

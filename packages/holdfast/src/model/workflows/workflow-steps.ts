@@ -1,0 +1,224 @@
+/**
+ * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
+ */
+import type { Duration } from '../../base/time/index.ts'
+import type { CallerInput, CallerOutput, Contract } from '../contract.ts'
+import type { EdgeOperation } from '../edge.ts'
+import type { BasePrepareContext, TransactionContext } from '../handler.ts'
+import type { JobReference } from '../jobs/job-client.ts'
+import type { PrincipalContext, PrincipalOf } from '../principal.ts'
+import type { Schema } from '../schema.ts'
+import type { QueueOptions } from '../work-queue.ts'
+import type { WorkflowReference } from './workflow-client.ts'
+
+/** A workflow retries its calls, so a command needs an `idempotencyKey` in its contract. */
+export interface CommandNeedsAnIdempotencyKey {
+  readonly '~rule': 'CommandNeedsAnIdempotencyKey'
+}
+
+/** A value as it comes back from a run's journal: JSON, with dates and bigints, and without methods. */
+export type Stored<T> = unknown extends T
+  ? T
+  : T extends string | number | boolean | bigint | Date | null | void
+    ? T
+    : T extends { toJSON(): infer Json }
+      ? Json
+      : T extends CallableFunction | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+        ? never
+        : { [K in keyof T]: Stored<T[K]> }
+
+/** What the function of a `step` receives. It holds no transaction. */
+export interface StepContext<C extends Contract, Tx, Chunk = never>
+  extends BasePrepareContext<Tx>, PrincipalContext<C> {
+  /** A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to an SDK. */
+  readonly idempotencyKey: string
+  /** Starts at 1, and increases after each failure. A crash or a shutdown is not one. */
+  readonly attempt: number
+  /** Aborts after a cancellation, a timeout, a shutdown or the loss of the lease. Stop soon when it does. */
+  readonly signal: AbortSignal
+  /**
+   * Appends a chunk of at most 16 KiB to the run's output stream. Chunks are saved in batches, and before the
+   * step's result. If the step runs again, it replaces what it has written. An invalid chunk fails the attempt.
+   */
+  readonly write: (chunk: Chunk) => void
+}
+
+/** The option of every step that can fail. */
+export interface RetryOption {
+  /** The options of a job's `retry`, which apply to the compensation too. @defaultValue the workflow's */
+  readonly retry?: QueueOptions['retry']
+}
+
+/** Marks a step that cannot be undone. */
+export interface PivotOption {
+  /**
+   * Commits the run. The step starts once no other is in progress, and is repeated until its outcome is known,
+   * even after a cancellation or the timeout. Once it has succeeded, the run is never compensated.
+   */
+  readonly pivot: true
+  readonly compensate?: never
+}
+
+/** The options of `step` and `transaction`. */
+export type StepOptions<Context, Result> = RetryOption & {
+  /** For each attempt. A transaction can have 60 seconds. @defaultValue '1h' for a step, '5s' for a transaction */
+  readonly timeout?: Duration
+  /** Checks the stored result, so that a deploy which changes its shape is refused. @defaultValue none */
+  readonly result?: Schema<Result, Result>
+} & (
+    | PivotOption
+    | {
+        readonly pivot?: false
+        /** Undoes the step if the run is compensated. @defaultValue the step is not undone */
+        readonly compensate?: (context: Context) => unknown
+      }
+  )
+
+/** A command needs `compensate`, or `pivot: true` if it cannot be undone. */
+export interface CommandNeedsCompensateOrPivot<Op, Undo> {
+  readonly pivot?: false
+  /**
+   * Prefer the operation that the callee declares with `compensation(...)`. It is sent after any outcome
+   * that may have had an effect, and cancels a call that has not arrived yet.
+   *
+   * `{ call, input }` uses any command with an idempotency key, such as a third party's refund. The run first
+   * repeats the original call until its outcome is known, and compensates it only if it succeeded.
+   *
+   * `false` leaves the effect in place, as for a call after the pivot.
+   */
+  readonly compensate:
+    | EdgeOperation<{ readonly compensates: Op extends { readonly name: infer N } ? N : never }>
+    | {
+        readonly call: Repeatable<Undo>
+        readonly input: (context: { readonly output: CallerOutput<Op> }) => CallerInput<Undo>
+      }
+    | false
+}
+
+type Repeatable<Op> = EdgeOperation<Op> &
+  (Op extends { readonly keyed: false } ? CommandNeedsAnIdempotencyKey : unknown)
+
+type CallArguments<Op, Undo> = Op extends { readonly kind: 'query' }
+  ? [options?: RetryOption]
+  : [options: RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)]
+
+/** A workflow or a job of the same service. */
+type Child<Input, Result> = WorkflowReference<Input, Result> & JobReference<Input, Result>
+
+/** The option of `child` and `fanOut`. */
+export interface ChildOptions {
+  /**
+   * Keeps the child workflows that have completed if this run is compensated. A child with a pivot or with
+   * `again` needs it. Unfinished children are canceled in any case, and a completed job is never undone.
+   *
+   * @defaultValue completed workflows are compensated too
+   */
+  readonly compensate?: false
+}
+
+/** The options of `fanOut`. */
+export interface FanOutOptions<Tx, Input> extends ChildOptions {
+  /** The inputs, or a function that returns up to `limit` of those that follow `after`. An empty page is the end. */
+  readonly items:
+    | readonly Input[]
+    | ((page: {
+        readonly tx: Tx
+        readonly after: Input | undefined
+        readonly limit: number
+      }) => Promise<readonly Input[]> | readonly Input[])
+  /** How many items may be invalid or end without completing before the step fails, or `Infinity`. @defaultValue 0 */
+  readonly maxFailures?: number
+}
+
+/** An event that a wait has taken. */
+export type ReceivedWorkflowEvent<Events, Type extends keyof Events> = {
+  [K in Type]: { readonly type: K; readonly payload: Events[K] }
+}[Type]
+
+/**
+ * The steps of one run. A step's name identifies it in the journal, so each has its own, such as `charge:${n}` in a
+ * loop. Await each step at once, or pass it to `Promise.all`. A result can have 1 MiB, and a cycle 1,000 steps and 4 MiB.
+ *
+ * A step that has used up its retries throws HF_WORKFLOW_STEP_FAILED, and a refused call throws `Refused`. If the function
+ * catches the error, that step is compensated before the next one starts. Otherwise the whole run is.
+ */
+export interface WorkflowSteps<
+  C extends Contract = Contract,
+  Tx = unknown,
+  Input = never,
+  Events = unknown,
+  Chunk = never,
+> {
+  /** The ID of the run. */
+  readonly id: string
+  /** The user who started the run, as they were at that time, or `undefined` if no user did. */
+  readonly principal: PrincipalOf<C> | undefined
+  /**
+   * Runs any code, at least once. If it throws, it is retried. Its `compensate` runs if it has ever started, so
+   * `output` can be missing. `stepKey` is the `idempotencyKey` that the step had.
+   */
+  step<T>(
+    name: string,
+    work: (context: StepContext<C, Tx, Chunk>) => T | PromiseLike<T>,
+    options?: StepOptions<
+      StepContext<C, Tx, Chunk> & {
+        readonly output: Stored<NoInfer<T>> | undefined
+        readonly stepKey: string
+      },
+      Stored<NoInfer<T>>
+    >,
+  ): Promise<Stored<T>>
+  /** Runs one transaction on the service's database, which commits exactly once. If it throws, it is retried. */
+  transaction<T>(
+    name: string,
+    work: (context: TransactionContext<C, Tx>) => T | PromiseLike<T>,
+    options?: StepOptions<
+      TransactionContext<C, Tx> & { readonly output: Stored<NoInfer<T>> },
+      Stored<NoInfer<T>>
+    >,
+  ): Promise<Stored<T>>
+  /** Calls a query, or a command with an idempotency key, over an edge in the service's `uses`. */
+  call<Op, Undo = never>(
+    name: string,
+    operation: Repeatable<Op>,
+    input: CallerInput<NoInfer<Op>>,
+    ...options: CallArguments<NoInfer<Op>, Undo>
+  ): Promise<CallerOutput<Op>>
+  /** Waits for a duration or until a time, at most 366 days ahead, by the database's clock. It holds no worker. */
+  sleep(name: string, until: Duration | Date): Promise<void>
+  /**
+   * Takes the oldest event that has one of the types and satisfies `match`, including one that arrived before
+   * this step. Returns `undefined` after the timeout, which is at most 366 days ahead. It holds no worker.
+   */
+  wait<Type extends keyof Events & string>(
+    name: string,
+    types: Type | readonly Type[],
+    options: {
+      readonly timeout: Duration | Date
+      /** Other events stay for later waits. @defaultValue every event matches */
+      readonly match?: (event: ReceivedWorkflowEvent<Events, NoInfer<Type>>) => boolean
+    },
+  ): Promise<ReceivedWorkflowEvent<Events, Type> | undefined>
+  /** Starts a workflow or a job for the same user, and returns its result. The step fails unless the child completes. */
+  child<ChildInput, Result>(
+    name: string,
+    child: Child<ChildInput, Result>,
+    input: NoInfer<ChildInput>,
+    options?: ChildOptions,
+  ): Promise<Result>
+  /** Starts a child for each of any number of items, and waits for all. The child's own limits say how many run at once. */
+  fanOut<ChildInput>(
+    name: string,
+    child: Child<ChildInput, unknown>,
+    options: FanOutOptions<Tx, NoInfer<ChildInput>>,
+  ): Promise<{ readonly completed: number; readonly failed: number }>
+  /**
+   * Ends the cycle, and runs the function again with this input, an empty journal, new keys and a new timeout.
+   * The cycle that has ended is never compensated. Each lasts at least a second. Write `return w.again(input)`.
+   */
+  again(input: Input): Promise<never>
+  /** Throws, and compensates the run even if the error is caught. Inside a transaction, it rolls that back. */
+  abort(code: string): never
+  /** Returns false for a run that passed this line before it was added. Use it to add or remove a step. */
+  since(change: string): boolean
+}
