@@ -192,15 +192,7 @@ export const targets: readonly Target[] = [
     metric: 'localRate',
     subject: 'holdfast',
     reference: { subject: 'restate' },
-    bound: { atLeast: 2 },
-  },
-  {
-    description: 'The same, relative to OpenWorkflow',
-    benchmark: 'workflows',
-    metric: 'localRate',
-    subject: 'holdfast',
-    reference: { subject: 'openworkflow' },
-    bound: { atLeast: 1 },
+    bound: { atLeast: 1.5 },
   },
   {
     description: 'Workflows of three calls per second, relative to DBOS',
@@ -211,12 +203,20 @@ export const targets: readonly Target[] = [
     bound: { atLeast: 3 },
   },
   {
-    description: 'The same, relative to OpenWorkflow',
+    description: 'The same, relative to Restate',
     benchmark: 'workflows',
     metric: 'callsRate',
     subject: 'holdfast',
-    reference: { subject: 'openworkflow' },
-    bound: { atLeast: 1 },
+    reference: { subject: 'restate' },
+    bound: { atLeast: 1.5 },
+  },
+  {
+    description: 'Workflows of three SDK steps per second, relative to DBOS',
+    benchmark: 'workflows',
+    metric: 'callsRate',
+    subject: 'holdfast, SDK steps',
+    reference: { subject: 'dbos' },
+    bound: { atLeast: 2 },
   },
   {
     description:

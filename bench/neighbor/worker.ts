@@ -37,10 +37,9 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const report = workflow(notes, database, {
   name: 'report',
-  state: z.object({ id: z.string() }),
+  input: z.object({ id: z.string() }),
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps.local('build', async ({ tx }) => void (await tx.query('select pg_sleep(2)'))),
+  run: (w) => w.transaction('build', async ({ tx }) => void (await tx.query('select pg_sleep(2)'))),
 })
 
 const notesService = service(notes, database, {

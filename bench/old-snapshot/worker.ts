@@ -31,9 +31,9 @@ const shop = contract('shop', {
 
 const flow = workflow(shop, noMigrations, {
   name: 'flow',
-  state: Order,
+  input: Order,
   id: ({ id }) => id,
-  steps: (steps) => steps.local('a', () => {}),
+  run: (w) => w.transaction('a', () => {}),
 })
 
 const shopService = service(shop, noMigrations, {

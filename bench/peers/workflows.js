@@ -10,6 +10,9 @@ import { Pool } from 'undici'
 
 const STEPS = ['a', 'b', 'c']
 
+/** Holdfast's SDK steps use the same client. */
+export const clients = { http: createCaller }
+
 export const engines = {
   /** Workflows start directly in the process, which is faster than through a queue. */
   async dbos({ databaseUrl, endpointOrigin, poolSize }) {

@@ -51,6 +51,7 @@ export const workflows: Benchmark = {
     subject('openworkflow', 'peer'),
     subject('holdfast', 'other'),
     subject('holdfast, defer', 'other'),
+    subject('holdfast, SDK steps', 'other'),
     subject('holdfast, a million sleeping', 'other', { sleeping: 1_000_000 }),
   ],
 }

@@ -15,8 +15,9 @@ import {
   service,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
+import { loadPeer } from '../method/peers.ts'
 import { benchClient, noMigrations, post } from '../method/services.ts'
-import type { Engine, EngineOptions } from './engine.ts'
+import { CONCURRENCY, type Engine, type EngineOptions } from './engine.ts'
 
 const Order = z.object({ id: z.string() })
 const Receipt = z.object({ receipt: z.string() })
@@ -27,12 +28,19 @@ const provider = contract('provider', {
 })
 
 const start = command({ input: Order })
-const orders = contract('orders', { local: start, deferred: start, calls: start, sleeping: start })
+const orders = contract('orders', {
+  local: start,
+  deferred: start,
+  calls: start,
+  sdk: start,
+  sleeping: start,
+})
 
 const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
 
 const common = {
   input: Order,
+  concurrency: { perInstance: CONCURRENCY },
   id: ({ id }: { readonly id: string }) => id,
 }
 
@@ -63,6 +71,17 @@ const calls = workflow(orders, noMigrations, {
   },
 })
 
+/** The client that the peers' steps use. */
+let callProvider: Caller
+
+const sdk = workflow(orders, noMigrations, {
+  ...common,
+  name: 'sdk',
+  async run(w, { id }) {
+    for (const step of ['a', 'b', 'c']) await w.step(step, () => callProvider(id, step))
+  },
+})
+
 const sleeping = workflow(orders, noMigrations, {
   ...common,
   name: 'sleeping',
@@ -71,11 +90,12 @@ const sleeping = workflow(orders, noMigrations, {
 
 const ordersService = service(orders, noMigrations, {
   uses: [toProvider],
-  workflows: [local, deferred, calls, sleeping],
+  workflows: [local, deferred, calls, sdk, sleeping],
   handlers: {
     local: async ({ workflows, input }) => void (await workflows.start(local, input)),
     deferred: async ({ workflows, input }) => void (await workflows.start(deferred, input)),
     calls: async ({ workflows, input }) => void (await workflows.start(calls, input)),
+    sdk: async ({ workflows, input }) => void (await workflows.start(sdk, input)),
     sleeping: async ({ workflows, input }) => void (await workflows.start(sleeping, input)),
   },
 })
@@ -85,8 +105,16 @@ const providerService = service(provider, noMigrations, {
   handlers: { apply: () => ({ receipt: '' }), undo: () => {} },
 })
 
+type Caller = (id: string, step: string) => Promise<unknown>
+
 /** Starts the service, and one workflow that sleeps for a day. */
-export async function startHoldfast(options: EngineOptions, writes: Writes): Promise<Engine> {
+export async function startHoldfast(
+  options: EngineOptions,
+  variant: Writes | 'sdk',
+): Promise<Engine> {
+  callProvider = (await loadPeer<(origin: string) => Caller>('workflows.js', 'clients', 'http'))(
+    options.endpointOrigin,
+  )
   const onCompleted = new Map<string, () => void>()
   const host = assembleHost({
     service: ordersService,
@@ -115,7 +143,7 @@ export async function startHoldfast(options: EngineOptions, writes: Writes): Pro
     onCompleted.delete(id)
   }
   return {
-    local: run(writes === 'defer' ? '/orders/deferred' : '/orders/local'),
-    calls: run('/orders/calls'),
+    local: run(variant === 'defer' ? '/orders/deferred' : '/orders/local'),
+    calls: run(variant === 'sdk' ? '/orders/sdk' : '/orders/calls'),
   }
 }

@@ -14,7 +14,10 @@ const options = { databaseUrl, endpointOrigin, poolSize: POOL_SIZE, serverPort: 
 const engine = name.startsWith('holdfast')
   ? await (
       await import('./holdfast.ts')
-    ).startHoldfast(options, name.endsWith('defer') ? 'defer' : 'query')
+    ).startHoldfast(
+      options,
+      name.endsWith('defer') ? 'defer' : name.endsWith('steps') ? 'sdk' : 'query',
+    )
   : await (
       await loadPeer<StartEngine>('workflows.js', 'engines', name)
     )(options)

@@ -19,7 +19,7 @@ import { codeOf } from './source.ts'
 /** The folders that may use files, sockets and the process directly. */
 const IO_FOLDERS = [
   ...['base/world', 'host', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
-  ...['sim/node', 'sim/database/lockstep', 'pglite', 'tokens', 'console', 'cli'].map(
+  ...['sim/node', 'sim/database/lockstep', 'pglite', 'tokens', 'traps', 'console', 'cli'].map(
     (folder) => `${DEV}/${folder}`,
   ),
 ]
@@ -62,10 +62,11 @@ export const ioStaysInIoFolders: Rule = {
   ),
 }
 
-/** Time, timers and randomness come from the `World`. The simulator is exempt because it replaces them. */
+/** Time, timers and randomness come from the `World`. The simulator and the traps are exempt because they replace them. */
 export const timeAndRandomnessComeFromWorld: Rule = {
   appliesTo: (source) =>
-    isPackageSource(source) && !isInFolder(source, [`${RUNTIME}/base/world`, `${DEV}/sim`]),
+    isPackageSource(source) &&
+    !isInFolder(source, [`${RUNTIME}/base/world`, `${DEV}/sim`, `${DEV}/traps`]),
   check: forbid(codeOf, TIME_OR_RANDOMNESS, 'use the World'),
 }
 

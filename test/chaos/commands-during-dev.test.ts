@@ -44,7 +44,7 @@ test('each group of commands makes its changes through holdfast dev', async (t) 
     async () => {
       assert.match(
         (await office.cli('incident', '--since', '1h')).out,
-        /Requested 'pause' for the workflow/,
+        /Requested 'cancel' for the workflow/,
       )
     },
   )

@@ -121,8 +121,8 @@ test('holdfast console with two instances', async (t) => {
       ['deadLetters.preview', letters],
       ['workflows.show', workflow('good')],
     ] as const) {
-      assert.match(await (await admin(WRITE, method, body)).text(), /"(payload|state)":\{"id"/)
-      assert.doesNotMatch(await (await admin(READ, method, body)).text(), /"(payload|state)":\{/)
+      assert.match(await (await admin(WRITE, method, body)).text(), /"payload":\{"id"|"input":"\{/)
+      assert.doesNotMatch(await (await admin(READ, method, body)).text(), /"payload":\{|"input":"/)
     }
   })
 
@@ -184,7 +184,7 @@ test('holdfast console with two instances', async (t) => {
     },
   )
 
-  await t.test('lists workflows in pages, and retries one', async () => {
+  await t.test('lists runs in pages, and retries, continues and abandons one', async () => {
     const first = await attached.call('GET /api/workflows', { limit: 3 })
     const second = await attached.call('GET /api/workflows', { limit: 3, cursor: first.next ?? '' })
 
@@ -195,6 +195,24 @@ test('holdfast console with two instances', async (t) => {
     assert.equal(second.next, null)
     await eventually(async () => attached.call('POST /api/workflow/retry', workflow('bad-box-1')))
     assert.equal((await attached.send('POST /api/workflow/retry', workflow('missing'))).status, 409)
+    assert.deepEqual(
+      (await attached.call('GET /api/queues')).queues.filter(({ job }) => job.includes('ship')),
+      [],
+    )
+
+    const run = { ...workflow('bad-box-1'), reason: 'by hand' }
+    const show = () => attached.call('GET /api/workflow', workflow(run.id))
+    await eventually(async () =>
+      attached.call('POST /api/workflow/retry', {
+        ...run,
+        assume: 'succeeded',
+        step: 'pack',
+        result: 'null',
+      }),
+    )
+    await eventually(async () => assert.deepEqual((await show()).steps, ['wait']))
+    await attached.call('POST /api/workflow/abandon', run)
+    assert.equal((await show()).status, 'abandoned')
   })
 
   await t.test(
@@ -216,7 +234,7 @@ test('holdfast console with two instances', async (t) => {
       assert.deepEqual(new Set(entries.map(({ actor }) => actor)), new Set(['ada (token ops)']))
       assert.deepEqual(
         new Set(entries.map(({ message }) => /'(\w+)'/.exec(message)?.[1])),
-        new Set(['redrive', 'skip', 'retry', 'cancel', 'run']),
+        new Set(['redrive', 'skip', 'retry', 'pack', 'abandon', 'cancel', 'run']),
       )
       const deploys = await attached.call('GET /api/timeline', { kind: 'deploy' })
       assert.match(deploys.entries[0]?.message ?? '', /^Release v2 .* replacing v1/)

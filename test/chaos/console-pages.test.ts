@@ -203,20 +203,20 @@ suite('the console in a browser', () => {
     await page.locator('.waterfall').getByText('attempt 2').first().waitFor()
   })
 
-  test('a workflow is canceled and shows its compensations', async () => {
+  test('a run is canceled and shows its compensations', async () => {
     await goTo('Workflows')
     await page.getByRole('link', { name: blockedOrderId }).click()
     await see(/failed attempt/)
     await button('Cancel…').click()
     await page.getByLabel('Reason').fill('the customer called')
-    await button('Cancel the workflow').click()
+    await button('Cancel the run').click()
     await page.getByRole('dialog').waitFor({ state: 'detached' })
     await button('Remove all faults').click()
 
     await page.locator('.workflow-summary .badge', { hasText: 'Compensated' }).waitFor()
     await page.locator('.step-row', { hasText: /Done.*inventory.reserve/ }).waitFor()
     await page
-      .locator('.step-row', { hasText: /(Failed|Interrupted).*payments.authorize/ })
+      .locator('.step-row', { hasText: /(Failed|Unknown|Interrupted).*payments.authorize/ })
       .waitFor()
     await page.locator('.step-row', { hasText: /Compensated.*release/ }).waitFor()
     await goTo('Audit log')
@@ -350,7 +350,7 @@ suite('the console in a browser', () => {
     const { counts } = await market.api('GET /api/status', {})
     await withStatus({ counts: { ...counts, stuckWorkflows: 2, firingAlerts: 1 } }, async () => {
       await goTo('Map')
-      await page.getByRole('link', { name: '2 stuck workflows' }).last().waitFor()
+      await page.getByRole('link', { name: '2 stuck workflow runs' }).last().waitFor()
       await page.locator('.map-overview').getByRole('link', { name: '1 burning SLO' }).waitFor()
     })
   })

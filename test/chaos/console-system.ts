@@ -42,15 +42,15 @@ const isBroken = (id: string): boolean => id.startsWith('bad') && !repaired.has(
 
 const ship = workflow(shop, database, {
   name: 'ship',
-  state: Item,
+  input: Item,
   id: idempotencyKey,
   timeout: '7d',
-  steps: (steps) =>
-    steps
-      .local('pack', ({ state }) => {
-        if (isBroken(state.id)) throw new Error('out of boxes')
-      })
-      .sleep('wait', '3d'),
+  async run(w, { id }) {
+    await w.transaction('pack', () => {
+      if (isBroken(id)) throw new Error('out of boxes')
+    })
+    await w.sleep('wait', '3d')
+  },
 })
 
 const shopService = service(shop, database, {

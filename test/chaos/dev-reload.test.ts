@@ -15,7 +15,7 @@ import { project } from '../support/sim-project.ts'
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
 
 const SYSTEM = `
-import { command, contract, service, sql, system } from '${import.meta.resolve('holdfast')}'
+import { command, contract, service, sql, system, workflow } from '${import.meta.resolve('holdfast')}'
 import { z } from '${import.meta.resolve('zod')}'
 import { label } from './label.ts'
 
@@ -26,13 +26,23 @@ const notes = contract('notes', {
   add: command({ input: z.object({}), output: z.string(), http: { route: 'POST /notes' } }),
 })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
-const add = async ({ tx }) => {
+const lottery = workflow(notes, database, {
+  name: 'lottery-' + label,
+  input: z.string(),
+  id: (id) => id,
+  async run(w, id) {
+    await w.sleep('nap', id === 'late' ? '1h' : '1ms')
+    return Math.random()
+  },
+})
+const add = async ({ tx, workflows }) => {
+  for (const id of ['late', 'soon']) await workflows.start(lottery, id)
   await tx.query('insert into notes values ($1)', [label])
   const { rows } = await tx.query('select text from notes order by 1')
   return rows.map(({ text }) => text).join()
 }
 export const app = system('app', {
-  services: [service(notes, database, { authorize: { add: 'anyone' }, handlers: { add } })],
+  services: [service(notes, database, { authorize: { add: 'anyone' }, workflows: [lottery], handlers: { add } })],
 })
 `
 
@@ -73,6 +83,11 @@ test('holdfast dev restarts when a file changes', { timeout: 240_000 }, async (t
   }
   const { consoleUrl } = await addNoteWhenReady()
 
+  await t.test('it traps randomness in a workflow', async () => {
+    await next(/uses Math\.random\(\) after step 'nap'/)
+  })
+
+  // The new label renames the workflow of a sleeping run, which must not keep the system from starting.
   await t.test('it survives a syntax error and a missing file, and keeps the data', async () => {
     save('label.ts', 'export const label = (')
     await next(/restarting because label\.ts changed/)

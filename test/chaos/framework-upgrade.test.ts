@@ -22,8 +22,8 @@ const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta
 
 const UNFINISHED = [
   'waiting_event',
-  'workflow where expires_at is null',
-  'job where expires_at is null',
+  'job where expires_at is null and run_id is not null',
+  'job where expires_at is null and run_id is null',
 ]
 
 test('no work is lost or repeated in a rolling upgrade and a rollback', async (t) => {

@@ -1,6 +1,6 @@
 /**
  * Runs checkouts on three real processes and PostgreSQL, while the processes are killed and
- * paused. Every workflow must end completed or compensated, money and stock must balance, and no write
+ * paused. Every run must end completed or compensated, money and stock must balance, and no write
  * of a replaced leader may commit.
  *
  * Each process runs all services. (failover.test.ts covers calls between processes.) Faults are
@@ -24,19 +24,19 @@ const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 3, full: 3
 const PAUSES = Math.ceil(KILLS / 10)
 /** The 33 faults of `--full` make 1,023 checkouts. */
 const ORDERS_PER_FAULT = 31
-/** Longer than a leader's lease and a workflow's claim, which last 10 seconds. */
+/** Longer than the leases of a leader and of a run, which last 10 seconds. */
 const PAUSE_MS_MIN = 12_000
 /** Faults wait while more checkouts than this are unfinished, so that a slow machine keeps up. */
 const BACKLOG_MAX = 5 * ORDERS_PER_FAULT
 const WAIT_MS_MAX = 180_000
 
-/** Records each workflow whose claim expired, so that another worker had to take it over. */
+/** Records each run whose lease expired, so that another worker had to take it over. */
 const RECORD_TAKEOVERS = `
   create table takeover (id text, owner text);
   create function record_takeover() returns trigger language plpgsql as $$
-    begin insert into takeover values (old.id, old.owner); return null; end $$;
-  create trigger takeover after update on hf.workflow for each row
-    when (old.owner is not null and old.wake_at <= clock_timestamp()
+    begin insert into takeover values (old.run_id, old.owner); return null; end $$;
+  create trigger takeover after update on hf.job for each row
+    when (old.run_id is not null and old.owner is not null and old.wake_at <= clock_timestamp()
           and new.owner is distinct from old.owner)
     execute function record_takeover()`
 

@@ -1,6 +1,7 @@
 /**
  * Compares the market's four databases with each other and with the provider's charges.
  */
+import { STATUS_SQL } from '../../packages/holdfast/src/features/workflows/client.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connectService } from '../../packages/holdfast/src/adapters/index.ts'
@@ -76,9 +77,9 @@ export async function audit(
   )
   const ending = `case status when 'paid' then 'completed' when 'rejected' then 'compensated' end`
   assert.deepEqual(
-    await lines('orders', 'id, status', 'from hf.workflow'),
+    await lines('orders', `run_id, ${STATUS_SQL}`, 'from hf.job where run_id is not null'),
     await lines('orders', `order_id, ${ending}`, 'from orders'),
-    'each workflow is completed with a paid order, or compensated with a rejected one',
+    'each run is completed with a paid order, or compensated with a rejected one',
   )
 
   const paid = `from orders where status = 'paid'`

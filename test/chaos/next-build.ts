@@ -12,9 +12,7 @@ const MIGRATION = [
   ...['outbox', 'waiting_event'].map(
     (table) => `begin; ${addColumn(table)} ${addColumn(`move_${table}`)} commit;`,
   ),
-  ...['inbox', 'lease', 'workflow', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(
-    addColumn,
-  ),
+  ...['inbox', 'lease', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
 
@@ -55,8 +53,9 @@ injectBug({
       '$1::text, $2::text, $3::int, $4::text::jsonb',
       `'next', $& ${FIELD}`,
     ),
-    patch('features/workflows/client.ts', 'insert into hf.workflow as workflow (', '$&build, '),
-    patch('features/workflows/client.ts', '$1, $2, $3, $4, $5, $6::jsonb', `'next', $& ${FIELD}`),
+    patch('features/workflows/client.ts', 'run_id, ${STARTED_COLUMNS}', 'build, $&'),
+    patch('features/workflows/client.ts', 'run_id, $3::int', "'next', $&"),
+    patch('features/workflows/client.ts', '$4::text::jsonb', `$& ${FIELD}`),
     patch(
       'events/envelope/envelope.ts',
       'holdfastedge: message.edge,',

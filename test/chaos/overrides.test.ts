@@ -48,7 +48,6 @@ test('an invalid override is rejected and changes nothing', async (t) => {
     [{ target: 'front>middle.check', deadline: '5s' }, /can only tighten/],
     [{ deadline: '1s' }, /without an idempotency key/],
     [{ target: 'front#print', attempts: 1 }, /only to calls/],
-    [{ target: 'front:ship', tenant: 'ann' }, /for one tenant/],
     [{ tenant: '' }, /is empty/],
     [{ target: 'front', caller: 'nobody' }, /unknown caller/],
     [{ service: 'middle', target: 'middle<front.viewed' }, /could lose them/],
@@ -147,7 +146,5 @@ test('the lists of events, jobs and workflows say what an override holds', async
   })
   assert.match((await office.cli('jobs', 'list')).out, /^desk#scan {2}paused/)
   assert.match((await office.cli('workflows', 'list')).out, /^desk:file {2}paused/)
-  const resumed = await office.cli('workflows', 'resume', 'file', '--all', '--reason', 'over')
-  assert.match(resumed.out, /^desk:file {2}paused.*overrides clear/s)
   assert.doesNotMatch((await office.cli('jobs', 'list', '--name', 'remind')).out, /paused/)
 })

@@ -58,13 +58,19 @@ test('after a restore without a superuser, a paused workflow continues and repea
   await finishWork({ orders: old('orders_service'), ledger }, 'hf_orders')
   const urls = { orders: restored('orders_service'), ledger }
   await operate(restored('orders_migrator'), recipe(BACKUP, '--skip-ids'))
-  await operate(urls.orders, 'npx --no-install holdfast workflows pause checkout --all')
+  await operate(
+    urls.orders,
+    'npx --no-install holdfast overrides set orders:checkout --pause --for 1h --reason restore',
+  )
   {
     await using _ = await start(urls)
     await waitForRow(urls.orders, `select from effect where line = 'a filed'`)
   }
   assert.doesNotMatch(await effectsIn(urls.orders), /shipped/)
-  await operate(urls.orders, 'npx --no-install holdfast workflows resume checkout --all')
+  await operate(
+    urls.orders,
+    'npx --no-install holdfast overrides clear orders:checkout --reason reconciled',
+  )
 
   await finishWork(urls, 'hf_orders')
 })

@@ -22,10 +22,10 @@ const declared = ['encode', 'mail'].map((name) =>
 )
 const publish = workflow(studio, db, {
   name: 'publish',
-  state: Item,
+  input: Item,
   id: ({ id }) => id,
   timeout: '1d',
-  steps: (steps) => steps.local('record', () => void ran.add('workflow')),
+  run: (w) => w.transaction('record', () => void ran.add('workflow')),
 })
 const studioService = service(studio, db, {
   authorize: { open: 'anyone' },

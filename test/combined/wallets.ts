@@ -8,6 +8,7 @@ import {
   type Projection,
   projection,
   requirePrincipal,
+  on,
   workflow,
   scatterGather,
   schedule,
@@ -104,38 +105,34 @@ const receipt = job(wallets, database, {
 
 const payout = workflow(wallets, database, {
   name: 'payout',
-  state: OwnedAmount,
+  input: OwnedAmount,
   id: ({ id }) => id,
-  shardBy: ({ state }) => state.tenant,
+  shardBy: ({ input }) => input.tenant,
   retry: { maxDelay: '2s' },
   timeout: workflowTimeout,
   retention,
-  steps: (steps) =>
-    steps
-      .local('review', async ({ tx }) => {
-        if (await isFrozen(tx)) await sleep(300)
-      })
-      .call('hold', toLedger.hold, { input: ({ state }) => state, compensate: toLedger.release })
-      .waitFor('approval', ledger.approved, {
-        id: ({ id }) => id,
-        shardBy: ({ event }) => event.tenant,
-        timeout: approvalTimeout,
-      })
-      .sleep('coolOff', '500ms')
-      .pivot('settle', toLedger.settle, { input: ({ state }) => state })
-      .local('debit', async ({ streams, state: { id, cents } }) => {
-        const data = { id, cents: -cents }
-        await streams.append(
-          wallet,
-          STREAM_ID,
-          { type: 'changed', data },
-          { expectedVersion: 'any' },
-        )
-      })
-      .child('receipt', receipt, { input: ({ state }) => state })
-      .run('notify', ({ id, complete }) =>
-        complete(({ tx }) => tx.defer(`update payout set status = 'paid' where id = $1`, [id])),
-      ),
+  events: {
+    approved: on(ledger.approved, ({ id }) => id, { shardBy: ({ event }) => event.tenant }),
+  },
+  async run(w, amount) {
+    const { id, cents } = amount
+    await w.step('review', async ({ read }) => {
+      if (await read(isFrozen)) await sleep(300)
+    })
+    await w.call('hold', toLedger.hold, amount, { compensate: toLedger.release })
+    const approval = await w.wait('approval', 'approved', { timeout: approvalTimeout })
+    if (approval === undefined) w.abort('not-approved')
+    await w.sleep('coolOff', '500ms')
+    await w.call('settle', toLedger.settle, amount, { pivot: true })
+    await w.transaction('debit', async ({ streams }) => {
+      const data = { id, cents: -cents }
+      await streams.append(wallet, STREAM_ID, { type: 'changed', data }, { expectedVersion: 'any' })
+    })
+    await w.child('receipt', receipt, amount)
+    await w.transaction('notify', ({ tx }) =>
+      tx.defer(`update payout set status = 'paid' where id = $1`, [id]),
+    )
+  },
   onCompensated: async ({ tx, id }) => {
     await tx.query(`update payout set status = 'failed' where id = $1`, [id])
   },

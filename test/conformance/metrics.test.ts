@@ -146,7 +146,7 @@ test('while the database hangs, a scrape succeeds and omits what it cannot measu
   const pool = connectPostgres({ url })
   const connection = await pool.acquire(30_000)
 
-  await connection.script('begin; lock table hf.workflow')
+  await connection.script('begin; lock table hf.job')
   const during = await scrapeWhile(port, 0)
   connection.release({ broken: true })
   await pool.close()
@@ -242,7 +242,7 @@ test('a failed export is reported, and gauges that cannot be measured are not re
 
   const pool = connectPostgres({ url })
   const connection = await pool.acquire(30_000)
-  await connection.script('alter table hf.workflow rename to missing')
+  await connection.script('alter table hf.job rename to missing')
   connection.release({ broken: false })
   await pool.close()
 

@@ -15,7 +15,7 @@ import {
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
 import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
-import { poll } from '../../packages/holdfast/src/features/workflows/store.ts'
+import { poll } from '../../packages/holdfast/src/execution/work/poll.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
@@ -187,7 +187,14 @@ const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'a duplicate': (database) =>
     database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
-  'a workflow worker': (database) => poll(database, ['booking'], 'me'),
+  'a worker': (database) =>
+    poll(database, 'job', {
+      names: ['booking'],
+      fromMs: -Infinity,
+      worker: 'me',
+      running: [],
+      mayTakeOver: true,
+    }),
   'a lease': (database) =>
     createLeaseStore({ database, clock: nodeClock, holder: 'a', ttlMs: 600_000 }).acquire(['lead']),
 }

@@ -14,7 +14,7 @@ import { queryOnce } from '../support/postgres-cluster.ts'
 import { place, waitForRow } from '../support/shop/shop.ts'
 
 const rename = 'alter table hf.job rename checkpoint to state'
-const add = ['job', 'workflow', 'outbox']
+const add = ['job', 'workflow_step', 'outbox']
   .map((table) => `alter table hf.${table} add state json;`)
   .join('')
 

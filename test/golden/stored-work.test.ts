@@ -18,15 +18,7 @@ interface Recording {
 }
 
 const FOLDER = 'test/golden/stored-work'
-const ORDERS = [
-  'effect',
-  'hf.inbox',
-  'hf.outbox',
-  'hf.workflow',
-  'hf.workflow_step',
-  'hf.workflow_definition',
-  'hf.job',
-]
+const ORDERS = ['effect', 'hf.inbox', 'hf.outbox', 'hf.job']
 
 async function readTables(url: string, names: readonly string[]): Promise<Tables> {
   // A transaction ID means nothing on another server.
@@ -62,8 +54,8 @@ function load(file: string): Recording {
   const text = readFileSync(file, 'utf8')
   const shiftMs = Date.now() - 60_000 - Date.parse(JSON.parse(text).recordedAt)
   return JSON.parse(text, (key, value: unknown) => {
-    // The keys of a workflow's calls depend on its start, so it gets a later timeout instead.
-    if (key === 'started_at') return value
+    // The keys of a run's calls depend on its start, so it gets a later timeout instead.
+    if (key === 'enqueued_at') return value
     if (key === 'timeoutMs') return Number(value) + Math.max(0, shiftMs)
     if (key === 'hlc')
       return (BigInt(`0x${String(value)}`) + (BigInt(shiftMs) << 16n))

@@ -84,8 +84,8 @@ export const authorizationMutants: readonly Mutant[] = [
     patches: [
       patch(
         'features/workflows/client.ts',
-        "context->'principal'->>'id' is not distinct from $4",
-        '($4::text is null or true)',
+        "context->'principal'->>'id' is not distinct from $5",
+        '($5::text is null or true)',
       ),
     ],
     killedBy: {

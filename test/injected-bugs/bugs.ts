@@ -8,6 +8,7 @@ import { frameworkBugs } from './framework-bugs.ts'
 import { jobBugs } from './job-bugs.ts'
 import { programBugs } from './program-bugs.ts'
 import { distributedBugs } from './distributed-bugs.ts'
+import { workflowBugs } from './workflow-bugs.ts'
 import { databaseBugs } from './database-bugs.ts'
 
 export const bugs: readonly Bug[] = [
@@ -18,6 +19,7 @@ export const bugs: readonly Bug[] = [
   ...databaseBugs,
   ...programBugs,
   ...jobBugs,
+  ...workflowBugs,
 ]
 
 /** The bugs that are not in Holdfast itself. */

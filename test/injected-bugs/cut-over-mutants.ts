@@ -22,12 +22,12 @@ export const cutOverMutants: readonly Mutant[] = [
         'ownership-transfer.ts',
         "await setState(tx, move, 'sealed', epochs)",
         `await setState(tx, move, 'sealed', epochs)
-  await tx.query("update hf.workflow set wake_at = 'infinity' where bucket = any($1::int[]) and not is_ready and owner is null", [move.buckets])`,
+  await tx.query("update hf.job set wake_at = 'infinity' where bucket = any($1::int[]) and run_id is not null and status = 'scheduled'", [move.buckets])`,
       ),
     ],
     killedBy: {
       file: PENDING,
-      test: 'a workflow keeps its timer through a cut-over that fails and one that completes',
+      test: 'a run keeps its timer through a cut-over that fails and one that completes',
     },
   },
   {

@@ -13,6 +13,7 @@ interface Place {
 }
 
 const IMPORT_JOB = { bug: /^imports#load$|^imports\/system\.ts:/, affected: /^imports$/ }
+const CHECKOUT_RUN = { bug: /^shop:checkout\b|^checkout\/|^shop>partner/, affected: /^partner\./ }
 const TILL_EVENTS = { bug: /^till>audit$|^audit<till\.deposited$/ }
 const TILL_COMMANDS = { bug: /^till\.|^client>till\b/ }
 const TRIP_EDGES = { bug: /^(?:client>trips|trips>(?:purse|seats))\b/ }
@@ -85,6 +86,10 @@ const PLACES: Readonly<Record<string, Place>> = {
   'checkpoint-after-commit': IMPORT_JOB,
   'write-before-completion': IMPORT_JOB,
   'job-without-fencing': IMPORT_JOB,
+  'unstable-step-key': CHECKOUT_RUN,
+  'unfenced-cancel': CHECKOUT_RUN,
+  'journal-after-commit': CHECKOUT_RUN,
+  'compensation-after-call': CHECKOUT_RUN,
   'in-memory-counter': { bug: /^office\.buy$/ },
 }
 

@@ -99,13 +99,13 @@ export const tenancyMutants: readonly Mutant[] = [
     patches: [
       patch(
         'features/workflows/runtime.ts',
-        'ownTenant ?? signal.tenant?.(payload as never)',
-        'signal.tenant?.(payload as never) ?? ownTenant',
+        'principal?.tenant ?? source.tenant?.(payload)',
+        'source.tenant?.(payload) ?? principal?.tenant',
       ),
     ],
     killedBy: {
       file: TENANTS,
-      test: "C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's workflow",
+      test: "C3, N2: a user cannot read, await, cancel, inform or occupy another tenant's run",
     },
   },
   {

@@ -4,7 +4,8 @@
 import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
-function patch(file: string, original: string, replacement: string): Patch {
+/** A change to a file of the workflow engine. */
+export function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/features/workflows/${file}`, original, replacement }
 }
 
@@ -15,34 +16,34 @@ const PLANNER = 'test/features/workflows/planner.test.ts'
 export const workflowMutants: readonly Mutant[] = [
   {
     number: 'M24',
-    description: 'a workflow is saved without checking the claim',
+    description: 'a run is saved without checking the claim',
     patches: [
       patch(
         'store.ts',
-        'workflow.token = ${token} and workflow.owner is not distinct from ${owner}',
-        '${token}::int is not null and ${owner}::text is not null',
+        "job.owner = ${given('owner')} and not job.is_canceled and (",
+        "${given('owner')} is not null and (true or ",
       ),
     ],
     killedBy: {
       file: RACES,
-      test: 'R2: a stale worker cannot commit a local step after the workflow was compensated',
+      test: 'S1: a stale worker cannot commit a transaction after the run was compensated',
     },
   },
   {
     number: 'M25',
-    description: 'a workflow is suspended without checking for new events',
-    patches: [
-      patch('store.ts', 'and workflow.changes = ${changes}', 'and ${changes}::int is not null'),
-    ],
+    description: 'a run is suspended without checking for new events',
+    patches: [patch('store.ts', "and job.wakes <> ${given('seen_wakes')}", 'and false')],
     killedBy: {
       file: RACES,
-      test: 'R3: an event that arrives while the workflow is being suspended wakes it',
+      test: 'S3: an event that arrives while the run is being suspended wakes it',
     },
   },
   {
     number: 'M26',
     description: 'steps are compensated in the order in which they ran',
-    patches: [patch('planner.ts', 'record)) next = record', 'record)) next ??= record')],
+    patches: [
+      patch('planner.ts', 'other.position - one.position', 'one.position - other.position'),
+    ],
     killedBy: { file: PLANNER, test: 'P3: steps are compensated in reverse order' },
   },
   {
@@ -51,9 +52,9 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [
       patch(
         'outcomes.ts',
-        'export function recordInterruptions(draft: Draft): void {',
-        `export function recordInterruptions(draft: Draft): void {
-  for (const each of draft.progress.steps) if (each.status === 'compensated') each.status = 'done'`,
+        'function recordInterruptions(journal: Journal): void {',
+        `function recordInterruptions(journal: Journal): void {
+  for (const each of journal.entries) journal.set(each, { compensatedAtMs: undefined })`,
       ),
     ],
     killedBy: {
@@ -64,13 +65,7 @@ export const workflowMutants: readonly Mutant[] = [
   {
     number: 'M26',
     description: 'a call with an unknown outcome is not compensated',
-    patches: [
-      patch(
-        'outcomes.ts',
-        `outcome.kind === 'ok' || outcome.kind === 'unknown'`,
-        `outcome.kind === 'ok'`,
-      ),
-    ],
+    patches: [patch('outcomes.ts', '...(mayHaveEffect && effect)', '')],
     killedBy: { file: PLANNER, test: 'P3: a call with an unknown outcome is compensated' },
   },
   {
@@ -78,14 +73,14 @@ export const workflowMutants: readonly Mutant[] = [
     description: 'a step is identified by its position',
     patches: [
       patch(
-        'planner.ts',
-        'const path = step.name + scope.suffix',
-        'const path = draft.progress.steps[steps.indexOf(step)]?.path ?? step.name + scope.suffix',
+        'replay.ts',
+        'const entry = this.#unreached.get(name)',
+        'name = [...this.#unreached.keys()][0] ?? name; const entry = this.#unreached.get(name)',
       ),
     ],
     killedBy: {
-      file: PLANNER,
-      test: 'P1: after steps are reordered, the remaining ones run in the new order',
+      file: 'test/features/workflows/deploy-changes.test.ts',
+      test: 'a release that swaps steps behind parks a run',
     },
   },
   {
@@ -94,13 +89,13 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [
       patch(
         'run.ts',
-        'now: this.#now(),',
-        'now: ((ms) => ({ earliestMs: ms, latestMs: ms }))(serviceContext.world.clock.wallMs()),',
+        'const now = this.#now()',
+        'const now = ((ms) => ({ earliestMs: ms, latestMs: ms }))(serviceContext.world.clock.wallMs())',
       ),
     ],
     killedBy: {
       file: RACES,
-      test: "R1: timers follow the database's clock, even if the worker's is a day off",
+      test: "timers follow the database's clock, even if the worker's is a day off",
     },
   },
 ]

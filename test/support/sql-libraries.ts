@@ -15,6 +15,7 @@ import { fromPg, fromPglite } from '../../packages/holdfast/src/adapters/sql-cli
 import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../packages/holdfast/src/db/schema.ts'
+import { JOB_MIGRATIONS } from '../../packages/holdfast/src/features/jobs/tables.ts'
 import { WORKFLOW_MIGRATIONS } from '../../packages/holdfast/src/features/workflows/tables.ts'
 import { openTemplate } from './pglite-template.ts'
 
@@ -147,7 +148,7 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 async function createMigratedPglite(): Promise<PGlite> {
   const pglite = await PGlite.create({ loadDataDir: await openTemplate() })
   await pglite.exec(
-    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
+    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...JOB_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
   )
   return pglite
 }

@@ -43,20 +43,18 @@ const toStock = edge(stock, { only: 'all', deadline: '2s' })
 /** Waits for three days, and is then compensated if the ID starts with `bad`. */
 const ship = workflow(shop, database, {
   name: 'ship',
-  state: Item,
+  input: Item,
   id: ({ id }) => id,
   timeout: '7d',
-  steps: (steps) =>
-    steps
-      .call('take', toStock.take, {
-        input: ({ state }) => state,
-        compensate: toStock.giveBack,
-      })
-      .sleep('wait', '3d')
-      .local('finish', ({ state, emit, abort, log }) => {
-        log.info('workflow step')
-        return state.id.startsWith('bad') ? abort('bad') : emit.shipped(state)
-      }),
+  async run(w, item) {
+    await w.call('take', toStock.take, item, { compensate: toStock.giveBack })
+    await w.sleep('wait', '3d')
+    await w.transaction('finish', ({ emit, log }) => {
+      log.info('workflow step')
+      if (item.id.startsWith('bad')) w.abort('bad')
+      emit.shipped(item)
+    })
+  },
 })
 
 const shopService = service(shop, database, {

@@ -13,8 +13,10 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
   const system = createWeekSystem((kind, item) => vendor.receive({ kind, item }))
   const options = {
     instances: { office: 2 },
+    // This also raises the simulator's limit of steps, which thousands of items exceed.
+    maxTimerWaits: 3_000,
     allow: {
-      errors: ['office#deliver', 'office<office.due'].map((operation) => ({
+      errors: ['office#deliver', 'office:dispatch/send', 'office<office.due'].map((operation) => ({
         operation,
         error: /the vendor has rejected/,
       })),

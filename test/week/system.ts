@@ -19,6 +19,7 @@ import {
   type System,
   system,
   withPrepare,
+  workflow,
 } from 'holdfast'
 import { z } from 'zod'
 import { BAD_ITEM } from './vendor.ts'
@@ -26,7 +27,9 @@ import { BAD_ITEM } from './vendor.ts'
 /** For each kind, a query for the items that have not succeeded: `item`, `error` and `hasGivenUp`. */
 export const KINDS = {
   job: `select input #>> '{}' as item, error, status in ('failed', 'parked') as "hasGivenUp"
-    from hf.job where status <> 'completed'`,
+    from hf.job where status <> 'completed' and run_id is null`,
+  workflow: `select input #>> '{}' as item, error, status in ('completed', 'parked') as "hasGivenUp"
+    from hf.job where (status <> 'completed' or error is not null) and run_id is not null`,
   event: `select payload ->> 'item' as item, error, status in ('failed', 'parked') as "hasGivenUp"
     from hf.waiting_event`,
 } as const
@@ -77,6 +80,17 @@ export function createWeekSystem(send: Send): System {
       })
     },
   })
+  const dispatch = workflow(office, database, {
+    name: 'dispatch',
+    input: z.string(),
+    id: (item) => item,
+    async run(w, item) {
+      await w.step('send', () => send('workflow', item))
+      await w.transaction('record', async ({ tx }) => {
+        await tx.query(`insert into delivered values ('workflow', $1)`, [item])
+      })
+    },
+  })
   const declared = service(office, database, {
     authenticate: apiKey({
       header: 'x-api-key',
@@ -84,6 +98,7 @@ export function createWeekSystem(send: Send): System {
     }),
     authorize: { submit: 'authenticated' },
     jobs: [deliver],
+    workflows: [dispatch],
     subscriptions: [
       subscribe(office.noted, record),
       subscribe(
@@ -92,12 +107,13 @@ export function createWeekSystem(send: Send): System {
       ),
     ],
     handlers: {
-      async submit({ jobs, emit, input: { items } }) {
+      async submit({ jobs, workflows, emit, input: { items } }) {
         for (const item of items.filter((each) => each !== BAD_ITEM)) {
           emit.noted({ item, step: 'opened' })
           emit.due({ item, step: 'event' })
           emit.noted({ item, step: 'closed' })
         }
+        for (const item of items) await workflows.start(dispatch, item)
         await jobs.enqueueMany(
           deliver,
           items.map((input) => ({ input })),

@@ -76,6 +76,7 @@ export const SLOW: readonly string[] = [
   'test/features/event-sourcing/streams/followers.test.ts',
   'test/features/jobs/unique-keys.test.ts',
   'test/features/sharding/moves/held.test.ts',
+  'test/features/workflows/children.test.ts',
 ]
 
 /** Every test file, relative to the repository's root. */

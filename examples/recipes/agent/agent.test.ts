@@ -1,28 +1,58 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { override } from 'holdfast'
-import { startTestSystem } from 'holdfast-dev/testing'
+import { readEvents, startTestSystem } from 'holdfast-dev/testing'
 import { byLevel } from '../../../test/support/level.ts'
-import { agent, model, recipe, type Reply } from './system.ts'
+import { model, type Model } from './dependencies.ts'
+import { recipe } from './system.ts'
 
 const TURNS = byLevel({ push: 20, full: 200 })
-const ASKING_TURN = 0.75 * TURNS
 
-test('the model is called once for each turn, and not while it waits for approval', async () => {
-  const script: Record<number, Reply['next']> = { [ASKING_TURN]: 'ask', [TURNS]: 'finish' }
+test('the model is called once for each turn, and each action needs its own approval', async () => {
   let calls = 0
-  const reply = async (): Promise<Reply> => ({
-    text: 'Hm.',
-    next: script[(calls += 1)] ?? 'continue',
-  })
+  const reply: Model['reply'] = async (_history, onToken) => {
+    onToken(`Turn ${(calls += 1)}.`)
+    return { text: 'Hm.', action: calls < TURNS ? 'pay' : undefined }
+  }
   await using app = await startTestSystem(recipe, {
     overrides: [override(model, () => ({ reply }))],
   })
-  await app.client(agent).start({ id: 't1' })
-  await app.advance('1d')
-  assert.equal(calls, ASKING_TURN)
+  const as = (sub: string) => ({ headers: { authorization: `Bearer ${app.token({ sub })}` } })
+  const post = (path: string, json: object, user = 'ada') =>
+    app.fetch(path, { method: 'POST', json, ...as(user) })
+  const decide = (turn: number, isApproved: boolean, user?: string) =>
+    post('/tasks/t1/decisions', { turn, isApproved }, user)
+  const progress = async () => [calls, (await app.sql('agent')`select from actions`).length]
 
-  await app.client(agent).approve({ id: 't1' })
+  for await (const { data } of readEvents(await post('/tasks', { id: 't1', prompt: 'Pay.' }))) {
+    assert.deepEqual(data, { token: 'Turn 1.' })
+    break
+  }
+  assert.equal((await decide(1, true, 'eve')).status, 404)
+  assert.equal((await app.fetch('/tasks/t1', as('eve'))).status, 404)
   await app.advance('1d')
-  assert.deepEqual([calls, (await app.sql('agent')`select from messages`).length], [TURNS, TURNS])
+  assert.deepEqual(await progress(), [1, 0])
+
+  await decide(1, true)
+  await decide(1, true)
+  await app.advance('1d')
+  assert.deepEqual(await progress(), [2, 1])
+
+  for (let turn = 2; turn < TURNS; turn += 1) await decide(turn, turn !== 2)
+  const events: unknown[] = []
+  for await (const { data } of readEvents(await app.fetch('/tasks/t1', as('ada'))))
+    events.push(data)
+  assert.deepEqual(await progress(), [TURNS, TURNS - 2])
+  assert.equal(events.length, 2 * TURNS)
+  assert.deepEqual(events.slice(-3), [
+    { turn: TURNS - 1, action: 'pay' },
+    { token: `Turn ${TURNS}.` },
+    { status: 'completed' },
+  ])
+})
+
+test('the workflow has at most 40 lines', () => {
+  const source = readFileSync(new URL('./workflow.ts', import.meta.url), 'utf8')
+  assert.ok(source.trimEnd().split('\n').length <= 40)
 })

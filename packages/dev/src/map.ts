@@ -4,7 +4,6 @@
 export {
   checkThresholds,
   findBreakingChanges,
-  findWorkflowConflicts,
   diffMaps,
   toJson,
   buildMap,
@@ -21,7 +20,6 @@ export {
   type Thresholds,
   type MapOptions,
   type Observation,
-  type WorkflowConflict,
   type Severity,
   type SvgOptions,
   type SystemMap,

@@ -43,7 +43,7 @@ export type {
   JobCase,
   JobCommitCoverage,
   WorkflowCase,
-  WorkflowCaseCoverage,
+  WorkflowCoverage,
   WorkflowStepCoverage,
   Violation,
   ViolationKind,

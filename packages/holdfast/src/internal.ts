@@ -135,6 +135,7 @@ export {
   type Rows,
   type Workflow,
   eventSourcesOf,
+  WORKFLOW_JOB_PREFIX,
   stepGroupOf,
   type QueueLimit,
   type Schedule,
@@ -160,6 +161,7 @@ export { expandServiceName, parseAddressRange, ServiceIdentities } from './polic
 export {
   addFrameworkFolder,
   currentContext,
+  runInContext,
   findUserLocation,
   type FinishedSpan,
   isFrameworkFrame,
@@ -292,7 +294,14 @@ export {
 export { FEATURES, type OperationResults, RUN_FILTERS } from './features/index.ts'
 export { PARKED_BY_CRASHES } from './execution/work/index.ts'
 export { JOB_SIMULATOR_SQL } from './features/jobs/index.ts'
-export { ON_COMPENSATED, reportRace, reportUnreplayable } from './features/workflows/index.ts'
+export {
+  timelineOf,
+  type TimelineStep,
+  ON_COMPENSATED,
+  reportRace,
+  reportUnreplayable,
+  SIMULATED_CANCEL_SQL,
+} from './features/workflows/index.ts'
 export { rebuildProjection, STORED_EVENTS } from './features/event-sourcing/index.ts'
 export { SHARD_SIMULATOR_SQL } from './features/sharding/index.ts'
 export {

@@ -48,9 +48,14 @@ export interface Work extends QueueOptions {
 
 /** A kind of work. Unless a name is given, its functions apply to the name `main`. */
 export interface Driver {
+  readonly name: string
   /** Its table in Holdfast's schema. */
   readonly table: string
   readonly overrideTarget: string
+  /** False without unique keys, checkpoints, `retryAfter`, a priority that outlasts a failure, and a retry after the end. */
+  readonly hasJobFeatures: boolean
+  /** Selects the `status`, `failures` and `error` of an item. */
+  readonly columnsSql: string
   /** Declares a service that has the work under the names `main` and `other`. */
   declare(work: Work): Service
   /** Returns the IDs. Either all items have a key or none has. */

@@ -2,6 +2,7 @@
  * The kinds of work that have to follow the rules.
  */
 import { jobDriver } from '../../features/jobs/driver.ts'
+import { workflowDriver } from '../../features/workflows/driver.ts'
 import type { Driver } from './driver.ts'
 
-export const KINDS: readonly Driver[] = [jobDriver()]
+export const KINDS: readonly Driver[] = [jobDriver(), workflowDriver]

@@ -24,9 +24,11 @@ class Comparison {
   readonly choices: number[] = []
   readonly #rig: WorkRig
   readonly #random: ManualWorld['random']
+  readonly #priorities: readonly number[]
   readonly #history: string[] = []
 
-  constructor(rig: WorkRig, limits: ModelLimits, seed: number) {
+  constructor(rig: WorkRig, limits: ModelLimits, seed: number, hasPriorities: boolean) {
+    this.#priorities = hasPriorities ? [0, 0, 0, 0, 1, -1] : [0]
     this.model = new QueueModel(limits)
     this.#rig = rig
     this.#random = new ManualWorld({ seed }).random
@@ -58,7 +60,7 @@ class Comparison {
     const [account, key, priority] = [
       this.#pick('aaabcu'),
       this.#pick('xxyz'),
-      this.#pick([0, 0, 0, 0, 1, -1]),
+      this.#pick(this.#priorities),
     ]
     const item = { label: `${account}/${priority}/${key}/${this.#history.length}`, key, priority }
     const user = account === 'u' ? { id: account } : tenant(account, this.#pick(['ada', 'bob']))
@@ -119,13 +121,13 @@ const choices: number[] = []
 for (const engine of engines)
   for (const kind of KINDS)
     for (const seed of range(byLevel({ push: 4, full: 20 })))
-      test(`hf.${kind.table} starts what the model says, with seed ${seed} on ${engine.name}`, async () => {
+      test(`${kind.name} start as the model says, with seed ${seed} on ${engine.name}`, async () => {
         const concurrency = LIMITS[seed % LIMITS.length] ?? assert.fail()
         await using rig = await WorkRig.open(engine, kind, {
           concurrency,
           retry: { maxDelay: '500ms' },
         })
-        const comparison = new Comparison(rig, concurrency, seed)
+        const comparison = new Comparison(rig, concurrency, seed, kind.hasJobFeatures)
         for (let step = 0; step < STEPS; step += 1) {
           await comparison.takeRandomStep()
           await assertCovered(rig.db, kind.table)

@@ -65,7 +65,7 @@ const listen = (_: string, notify: () => void) => {
 
 for (const kind of KINDS)
   for (const concurrency of LIMITS)
-    test(`each item of hf.${kind.table} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
+    test(`each of the ${kind.name} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
       await using pool = await postgres.fresh()
       await using hosts = new AsyncDisposableStack()
       const world = nodeWorld(new ManualNetwork())

@@ -242,7 +242,7 @@ export class WorkRig implements AsyncDisposable {
 
   async read(label: string): Promise<Row> {
     const { rows } = await this.db.query<Row>(
-      `select status, failures, crashes, error, round(extract(epoch from wake_at - now()) * 1000)::float8 as "dueInMs"
+      `select ${this.#driver.columnsSql}, crashes, round(extract(epoch from wake_at - now()) * 1000)::float8 as "dueInMs"
        from hf.${this.#driver.table} where id = $1`,
       [this.idOf(label)],
     )

@@ -34,7 +34,7 @@ async function followRetries(rig: WorkRig, label: string): Promise<number[]> {
   return delaysMs
 }
 
-function states(open: Open): void {
+function states(open: Open, { hasJobFeatures }: Driver): void {
   test('an item is scheduled, ready and running, and is kept for 7 days after its end', async () => {
     await using rig = await open(ONE_SLOT)
     await rig.enqueue([{ label: 'a' }, { label: 'b', delay: '10s' }, { label: 'c', delay: '9d' }])
@@ -59,17 +59,18 @@ function states(open: Open): void {
     rig.assertStarted(`${range(20).join(' ')} other`)
   })
 
-  test('a blocked item takes no slot, and a canceled one does not start', async () => {
-    await using rig = await open({ concurrency: { perInstance: 2 } })
-    for (const label of ['a', 'b']) await rig.enqueue([{ label, uniqueKey: 'k' }])
-    await rig.enqueue('c d')
-    await rig.assertItem('b', 'blocked')
-    await rig.cancel('d')
-    await rig.end('a')
-    await rig.time.advance(SECOND)
-    rig.assertStarted('a c b')
-    await rig.assertItem('d', 'canceled')
-  })
+  if (hasJobFeatures)
+    test('a blocked item takes no slot, and a canceled one does not start', async () => {
+      await using rig = await open({ concurrency: { perInstance: 2 } })
+      for (const label of ['a', 'b']) await rig.enqueue([{ label, uniqueKey: 'k' }])
+      await rig.enqueue('c d')
+      await rig.assertItem('b', 'blocked')
+      await rig.cancel('d')
+      await rig.end('a')
+      await rig.time.advance(SECOND)
+      rig.assertStarted('a c b')
+      await rig.assertItem('d', 'canceled')
+    })
 }
 
 function turns(open: Open, { table }: Driver): void {
@@ -259,7 +260,7 @@ const openBreaker = async (rig: WorkRig): Promise<void> => {
   await rig.enqueue(keyed('a3 a4 a5 a6'))
 }
 
-function breakers(open: Open, { table }: Driver): void {
+function breakers(open: Open, { table, hasJobFeatures }: Driver): void {
   const work = { breaker: { failures: 2, cooldown: '10m' }, retry: ['1d'] } as const
 
   test('a key that keeps failing gets one attempt per cooldown, until one succeeds', async () => {
@@ -279,15 +280,16 @@ function breakers(open: Open, { table }: Driver): void {
     rig.assertStarted('a5 a6')
   })
 
-  test('an attempt that neither fails nor succeeds uses up the cooldown too', async () => {
-    await using rig = await open(work)
-    await openBreaker(rig)
-    await rig.time.advance(11 * MINUTE)
-    await rig.end('a3', { retryAfter: '1d' })
-    rig.assertStarted('a3')
-    await rig.time.advance(11 * MINUTE)
-    rig.assertStarted('a4')
-  })
+  if (hasJobFeatures)
+    test('an attempt that neither fails nor succeeds uses up the cooldown too', async () => {
+      await using rig = await open(work)
+      await openBreaker(rig)
+      await rig.time.advance(11 * MINUTE)
+      await rig.end('a3', { retryAfter: '1d' })
+      rig.assertStarted('a3')
+      await rig.time.advance(11 * MINUTE)
+      rig.assertStarted('a4')
+    })
 
   test('a success during a shutdown closes the circuit breaker', async () => {
     await using rig = await open(work)
@@ -302,7 +304,8 @@ function breakers(open: Open, { table }: Driver): void {
   test('only failures in a row count', async () => {
     await using rig = await open({ ...work, ...ONE_SLOT })
     await rig.enqueue(keyed('a0 a1 a2 a3 a4 a5'))
-    const endings = [BROKEN, 'done', BROKEN, { retryAfter: '1d' }, BROKEN] as const
+    const neither = hasJobFeatures ? ({ retryAfter: '1d' } as const) : UNREACHABLE
+    const endings = [BROKEN, 'done', BROKEN, neither, BROKEN] as const
     for (const [n, ending] of endings.entries()) await rig.end(`a${n}`, ending)
     rig.assertStarted('a0 a1 a2 a3 a4')
   })
@@ -321,7 +324,7 @@ function breakers(open: Open, { table }: Driver): void {
   })
 }
 
-function failures(open: Open, { table }: Driver): void {
+function failures(open: Open, { table, hasJobFeatures }: Driver): void {
   test('the delay doubles from 1 second to 1 hour, and 45 attempts last about a day', async () => {
     await using rig = await open({ run: () => BROKEN })
     await rig.enqueue('a')
@@ -341,6 +344,7 @@ function failures(open: Open, { table }: Driver): void {
     await rig.enqueue('a')
     assert.deepEqual(await followRetries(rig, 'a'), [MINUTE, 8 * DAY, 5 * SECOND])
     await rig.assertItem('a', 'failed', { failures: 4 })
+    if (!hasJobFeatures) return
     await rig.retry('a')
     await rig.assertItem('a', 'scheduled', { failures: 1, dueInMs: MINUTE })
   })
@@ -384,7 +388,8 @@ function failures(open: Open, { table }: Driver): void {
     })
     await rig.enqueue('a b')
     await rig.time.advance(8 * DAY)
-    await rig.assertItem('a', 'parked')
+    // A workflow retries it like a step.
+    await rig.assertItem('a', hasJobFeatures ? 'parked' : 'scheduled')
     bad = ''
     await rig.time.advance(5 * MINUTE)
     await rig.assertItem('a', 'failed', { failures: 1, error: 'TypeError: broken' })
@@ -400,23 +405,26 @@ function failures(open: Open, { table }: Driver): void {
     rig.assertStarted('b')
     await rig.assertItem('a', 'parked')
     assert.match((await rig.read('a')).error, /does not match its schema/)
-    assert.ok(rig.telemetry.some((each) => 'change' in each && each.change === 'parked'))
+    assert.ok(
+      rig.telemetry.some((each) => 'change' in each && /^(parked|stuck)$/.test(each.change)),
+    )
     await rig.drain()
     await rig.addWorker()
     await rig.time.advance(5 * MINUTE)
     await rig.assertItem('a', 'completed', { failures: 0 })
   })
 
-  test('a function runs again if its last transaction throws, but not if its result is unstorable', async () => {
-    await using rig = await open()
-    await rig.enqueue('a b')
-    await rig.end('a', 'unstorable')
-    await rig.end('b', { commit: (tx) => log(tx, 'b').then(() => Promise.reject(BROKEN)) })
-    await rig.time.advance(SECOND)
-    rig.assertStarted('a b b')
-    await rig.assertItem('a', 'failed')
-    assert.deepEqual(await readLog(rig.db), [])
-  })
+  if (hasJobFeatures)
+    test('a function runs again if its last transaction throws, but not if its result is unstorable', async () => {
+      await using rig = await open()
+      await rig.enqueue('a b')
+      await rig.end('a', 'unstorable')
+      await rig.end('b', { commit: (tx) => log(tx, 'b').then(() => Promise.reject(BROKEN)) })
+      await rig.time.advance(SECOND)
+      rig.assertStarted('a b b')
+      await rig.assertItem('a', 'failed')
+      assert.deepEqual(await readLog(rig.db), [])
+    })
 
   test('after an outage, only the commit is repeated, and workers let each other renew', async () => {
     await using rig = await open()
@@ -436,30 +444,32 @@ function failures(open: Open, { table }: Driver): void {
   })
 }
 
-function waiting(open: Open): void {
+function waiting(open: Open, { hasJobFeatures }: Driver): void {
   const retry = { maxAttempts: 2, maxDuration: '30m' } as const
   const LATER = { retryAfter: '10m' } as const
 
-  test('retryAfter uses no attempt, and ends at maxDuration', async () => {
-    await using rig = await open({ run: () => ({ retryAfter: '1d' }) })
-    await rig.enqueue('a')
-    assert.deepEqual(
-      await followRetries(rig, 'a'),
-      range(7).map(() => DAY),
-    )
-    await rig.assertItem('a', 'failed', { failures: 0 })
-    assert.match((await rig.read('a')).error, /retry.maxDuration/)
-  })
+  if (hasJobFeatures)
+    test('retryAfter uses no attempt, and ends at maxDuration', async () => {
+      await using rig = await open({ run: () => ({ retryAfter: '1d' }) })
+      await rig.enqueue('a')
+      assert.deepEqual(
+        await followRetries(rig, 'a'),
+        range(7).map(() => DAY),
+      )
+      await rig.assertItem('a', 'failed', { failures: 0 })
+      assert.match((await rig.read('a')).error, /retry.maxDuration/)
+    })
 
-  test('an error names its cause, and retryAfter clears it', async () => {
-    await using rig = await open({})
-    await rig.enqueue('a')
-    await rig.end('a', new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } }))
-    assert.equal((await rig.read('a')).error, 'TypeError: fetch failed (ECONNREFUSED)')
-    await rig.time.advance(2 * SECOND)
-    await rig.end('a', { retryAfter: '1h' })
-    assert.ok(!(await rig.read('a')).error)
-  })
+  if (hasJobFeatures)
+    test('an error names its cause, and retryAfter clears it', async () => {
+      await using rig = await open({})
+      await rig.enqueue('a')
+      await rig.end('a', new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } }))
+      assert.equal((await rig.read('a')).error, 'TypeError: fetch failed (ECONNREFUSED)')
+      await rig.time.advance(2 * SECOND)
+      await rig.end('a', { retryAfter: '1h' })
+      assert.ok(!(await rig.read('a')).error)
+    })
 
   test('work that is turned away uses no attempt, and its delay grows to 5 minutes', async () => {
     await using rig = await open({ retry, run: () => UNREACHABLE })
@@ -470,7 +480,7 @@ function waiting(open: Open): void {
     await rig.assertItem('a', 'failed', { failures: 0 })
   })
 
-  for (const cause of ['the first failure', 'a new checkpoint'])
+  for (const cause of hasJobFeatures ? ['the first failure', 'a new checkpoint'] : [])
     test(`maxDuration begins again at ${cause}`, async () => {
       let runs = 0
       await using rig = await open({
@@ -487,15 +497,16 @@ function waiting(open: Open): void {
       assert.equal(Math.round(rig.time.nowMs / MINUTE), 60)
     })
 
-  test('a pause does not use maxDuration', async () => {
-    await using rig = await open({ retry, run: () => LATER })
-    await rig.enqueue('a')
-    await rig.override({ pause: true })
-    await rig.time.advance(25 * MINUTE, 2)
-    await rig.assertItem('a', 'ready')
-    await rig.time.advance(11 * MINUTE)
-    assert.equal((await followRetries(rig, 'a')).length, 2)
-  })
+  if (hasJobFeatures)
+    test('a pause does not use maxDuration', async () => {
+      await using rig = await open({ retry, run: () => LATER })
+      await rig.enqueue('a')
+      await rig.override({ pause: true })
+      await rig.time.advance(25 * MINUTE, 2)
+      await rig.assertItem('a', 'ready')
+      await rig.time.advance(11 * MINUTE)
+      assert.equal((await followRetries(rig, 'a')).length, 2)
+    })
 }
 
 function crashes(open: Open, { table }: Driver): void {
@@ -581,29 +592,46 @@ function crashes(open: Open, { table }: Driver): void {
   })
 }
 
-function shutdowns(open: Open): void {
-  test('after 25 seconds, an item is handed over with its checkpoint, and uses no attempt', async () => {
-    await using rig = await open({
-      retry: [],
-      async run({ label, checkpoint, saveCheckpoint, useSignal }) {
-        if (label === 'new') return 'done'
-        if (checkpoint !== undefined) return logging(checkpoint)
-        await once(useSignal(), 'abort')
-        await saveCheckpoint('resumed')
-        return logging('cut short')
-      },
+function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
+  if (!hasJobFeatures)
+    test('after 25 seconds, an item is handed over, and uses no attempt', async () => {
+      await using rig = await open({
+        retry: [],
+        run: ({ useSignal }) => once(useSignal(), 'abort').then(() => logging('cut short')),
+      })
+      await rig.enqueue('a')
+      await rig.drain()
+      await rig.time.advance(8 * SECOND, 3)
+      await rig.assertItem('a', 'running')
+      await rig.time.advance(SECOND)
+      await rig.assertItem('a', 'ready', { failures: 0, crashes: 0 })
+      await rig.addWorker({ run: () => logging('resumed') })
+      assert.deepEqual(await readLog(rig.db), ['resumed'])
     })
-    await rig.enqueue('a')
-    await rig.drain()
-    await rig.enqueue('new')
-    await rig.time.advance(8 * SECOND, 3)
-    await rig.assertItem('a', 'running')
-    await rig.time.advance(SECOND)
-    await rig.assertItem('a', 'ready', { failures: 0, crashes: 0 })
-    rig.assertStarted('a')
-    await rig.addWorker()
-    assert.deepEqual(await readLog(rig.db), ['resumed'])
-  })
+
+  if (hasJobFeatures)
+    test('after 25 seconds, an item is handed over with its checkpoint, and uses no attempt', async () => {
+      await using rig = await open({
+        retry: [],
+        async run({ label, checkpoint, saveCheckpoint, useSignal }) {
+          if (label === 'new') return 'done'
+          if (checkpoint !== undefined) return logging(checkpoint)
+          await once(useSignal(), 'abort')
+          await saveCheckpoint('resumed')
+          return logging('cut short')
+        },
+      })
+      await rig.enqueue('a')
+      await rig.drain()
+      await rig.enqueue('new')
+      await rig.time.advance(8 * SECOND, 3)
+      await rig.assertItem('a', 'running')
+      await rig.time.advance(SECOND)
+      await rig.assertItem('a', 'ready', { failures: 0, crashes: 0 })
+      rig.assertStarted('a')
+      await rig.addWorker()
+      assert.deepEqual(await readLog(rig.db), ['resumed'])
+    })
 }
 
 function pauses(open: Open): void {
@@ -699,6 +727,6 @@ const SECTIONS = [
 for (const engine of engines)
   for (const kind of KINDS)
     for (const section of SECTIONS)
-      suite(`${section.name} of hf.${kind.table} on ${engine.name}`, () => {
+      suite(`${section.name} of ${kind.name} on ${engine.name}`, () => {
         section((work, workers) => WorkRig.open(engine, kind, work, workers), kind)
       })

@@ -4,7 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { apiKey, command, contract, edge, event, query, service, withPrepare } from 'holdfast'
+import {
+  apiKey,
+  command,
+  contract,
+  edge,
+  event,
+  query,
+  service,
+  withPrepare,
+  workflow,
+} from 'holdfast'
+import { workflowsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'
 import { createClient, wrapFunctions } from '../../../packages/holdfast/src/rpc/index.ts'
@@ -16,29 +27,24 @@ import {
 import { Deadline } from '../../../packages/holdfast/src/base/time/index.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
-import { workflowHooks } from '../../../packages/holdfast/src/features/workflows/hooks.ts'
+import { workflowRuntimeOf } from '../../../packages/holdfast/src/features/workflows/index.ts'
+import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/index.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
 import { bearer, startHarness } from './harness.ts'
 
-const principal = z.object({ id: z.string() })
+const principal = z.object({ id: z.string(), tenant: z.string().optional() })
 const shape = { input: z.object({}), output: z.unknown() }
 const back = contract('back', { who: query(shape) }, { principal })
 const toBack = edge(back, { deadline: '5s' })
 const backService = service(back, noDatabase, {
   handlers: { who: ({ principal: user }) => user?.id ?? 'anonymous' },
 })
-const authenticate = apiKey({ toPrincipal: ({ credential }) => ({ id: credential }) })
+const authenticate = apiKey({
+  toPrincipal: ({ credential }) => ({ id: credential, tenant: credential }),
+})
 
 const observe = (): string => currentPrincipal()?.id ?? 'anonymous'
-
-/** Each function returns the user for whom the workflow runtime would act, instead of its result. */
-const report = async (): Promise<never> => observe() as never
-const workflows = workflowHooks({
-  inTransaction: () => ({ list: report, get: report, start: report, cancel: report }),
-  outsideTransaction: () => ({ list: report, get: report, wait: report }),
-  signal: report,
-})
-// The functions above ignore their arguments.
-const ANY = undefined as never
 
 /** Runs a job as a queue would after a job of another user, whose deadline has passed. */
 async function inQueue<T>(world: ManualWorld, job: () => Promise<T>): Promise<T> {
@@ -55,6 +61,7 @@ test('every function of a command and of a query acts for its own user', async (
   const world = new ManualWorld()
   const database = await manualDatabase(world, 'select 1')
   t.after(async () => database.close())
+  await migrate(database, [{ number: 1, name: 'tables', sql: 'select 1' }], ALL_FEATURES)
   const emittedFor: string[] = []
   const orderingKey = (): string => String(emittedFor.push(observe()))
   const front = contract(
@@ -66,7 +73,18 @@ test('every function of a command and of a query acts for its own user', async (
     },
     { principal },
   )
+  const flow = workflow(front, noDatabase, {
+    name: 'flow',
+    input: z.string(),
+    id: (id) => id,
+    run: async () => {},
+  })
+  // Each user is a tenant, and has a completed run that no other can reach.
+  for (const id of ['ada', 'ben'])
+    await workflowsIn(database, { principal: { id, tenant: id } }).start(flow, 'own')
+  await database.query(`update hf.job set status = 'completed'`)
   const frontService = service(front, noDatabase, {
+    workflows: [flow],
     uses: [toBack],
     authenticate,
     authorize: { save: 'authenticated', show: 'authenticated' },
@@ -77,25 +95,32 @@ test('every function of a command and of a query acts for its own user', async (
             read: await context.read(observe),
             call: await context.call(toBack.who, {}),
             outcome: Reflect.get(await context.call.outcome(toBack.who, {}), 'value'),
-            early: await context.workflows.get(ANY, ''),
-            wait: await context.workflows.wait(ANY, ''),
+            early: (await context.workflows.get(flow, 'own'))?.startedBy,
+            wait: (await context.workflows.wait(flow, 'own'))?.startedBy,
           })),
         async (context) =>
           inQueue(world, async () => {
             context.emit.saved(null)
+            await context.workflows.start(flow, 'new')
             return {
               ...context.prepared,
-              get: await context.workflows.get(ANY, ''),
-              start: await context.workflows.start(ANY, ANY),
-              cancel: await context.workflows.cancel(ANY, ''),
+              get: (await context.workflows.get(flow, 'own'))?.startedBy,
+              start: (await context.workflows.get(flow, 'new'))?.startedBy,
+              cancel: (await context.workflows.cancel(flow, 'own')) === 'too-late' && 'ada',
             }
           }),
       ),
-      show: async (context) => inQueue(world, async () => context.workflows.get(ANY, '')),
+      show: async (context) =>
+        inQueue(world, async () => (await context.workflows.get(flow, 'own'))?.startedBy),
     },
   })
+  // The hooks need nothing else from the context of a host.
+  const { hooks } = workflowRuntimeOf({
+    database,
+    world,
+  } as Partial<ServiceContext> as ServiceContext)
   const { send } = await startHarness(world, [frontService, backService], {
-    hooks: [workflows],
+    hooks: [hooks],
     database,
   })
 

@@ -11,6 +11,7 @@ import {
   edge,
   event,
   type Principal,
+  on,
   workflow,
   type WorkflowWaiter,
   type WorkflowWriter,
@@ -96,32 +97,26 @@ async function readNotes(tx: SqlExecutor): Promise<string> {
 /** Reserves, and waits for a decision. */
 export const order = workflow(sales, database, {
   name: 'order',
-  state: Order.extend({ savedFor: z.string().optional() }),
+  input: Order,
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps
-      .local(
-        'note',
-        async ({ tx, id, principal, emit, use }) => {
-          if (principal?.tenant !== undefined)
-            await tx.query('insert into note values ($1)', [`${principal.tenant} ${id}`])
-          use(recorder)(`note ${await readNotes(tx)}`, principal)
-          emit.noted({ id })
-        },
-        { compensate: ({ use, principal }) => use(recorder)('undo note', principal) },
-      )
-      .call('reserve', items.reserve, {
-        if: ({ principal }) => principal !== undefined,
-        input: ({ id }) => ({ id }),
-        save: ({ principal }) => ({ savedFor: principal?.id }),
-        compensate: items.release,
-      })
-      .waitFor('decision', stock.decided, {
-        id: ({ id }) => id,
-        tenant: ({ tenant }) => tenant,
-        timeout: '1h',
-        save: ({ event: { isApproved }, abort }) => (isApproved ? undefined : abort('rejected')),
-      }),
+  events: { decided: on(stock.decided, ({ id }) => id, { tenant: ({ tenant }) => tenant }) },
+  async run(w, { id }) {
+    await w.transaction(
+      'note',
+      async ({ tx, principal, emit, use }) => {
+        if (principal?.tenant !== undefined)
+          await tx.query('insert into note values ($1)', [`${principal.tenant} ${id}`])
+        use(recorder)(`note ${await readNotes(tx)}`, principal)
+        emit.noted({ id })
+      },
+      { compensate: ({ use, principal }) => use(recorder)('undo note', principal) },
+    )
+    if (w.principal !== undefined)
+      await w.call('reserve', items.reserve, { id }, { compensate: items.release })
+    await w.step('report', ({ use, principal }) => use(recorder)('report', principal))
+    const decision = await w.wait('decision', 'decided', { timeout: '1h' })
+    if (decision?.payload.isApproved !== true) w.abort('rejected')
+  },
   onCompensated: ({ use, principal }) => use(recorder)('compensated', principal),
 })
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '@nats-io/transport-node'
-import { getWorkflow, startWorkflow } from 'holdfast/node'
+import { workflowsIn } from 'holdfast/node'
 import {
   decodePrincipal,
   qualifyId,
@@ -20,8 +20,10 @@ type Shop = Awaited<ReturnType<typeof startTenants>>
 const start = async (shop: Shop, user: string | undefined, id = 'o1') =>
   shop.as(user, ({ workflows }) => workflows.start(order, { id }))
 
-const untilStatus = async ({ db }: Shop, tenant: string | undefined, status: string) =>
-  eventually(async () => (await getWorkflow(db, order, 'o1', { tenant }))?.status === status)
+const untilStatus = async ({ db }: Shop, tenant: string, status: string) => {
+  const workflows = workflowsIn(db, { principal: { id: 'ada', tenant } })
+  await eventually(async () => (await workflows.get(order, 'o1'))?.status === status)
+}
 
 test('N1: no two pairs of a tenant and an ID are stored alike', () => {
   const texts = ['a', 'b', '@', '/', '%', '%2F', 'a/b', '@a', '@a/b', '@/a', 'a%2Fb', '/b', 'a/']
@@ -42,11 +44,10 @@ test("a workflow's steps, calls, compensations and events run for the user who s
   await untilStatus(shop, 'acme', 'compensated')
 
   // `release` runs only if it finds the key of `reserve`, so both had the same scope.
-  const lines = ['note [acme o1]', 'release o1', 'undo note', 'compensated']
+  const lines = ['note [acme o1]', 'report', 'release o1', 'undo note', 'compensated']
   await shop.until(...lines.map((line) => `${line} as ada@acme`))
-  assert.equal((await getWorkflow(shop.db, order, 'o1', { tenant: 'acme' }))?.state.savedFor, 'ada')
   const { rows } = await shop.db.query<{ text: string; principal: unknown }>(
-    `select workflow::text as text, context->'principal' as principal from hf.workflow`,
+    `select job::text as text, context->'principal' as principal from hf.job`,
   )
   assert.deepEqual(
     rows.map(({ principal }) => principal),
@@ -56,7 +57,7 @@ test("a workflow's steps, calls, compensations and events run for the user who s
     assert.ok(!rows[0]?.text.includes(part))
 })
 
-test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant's workflow", async () => {
+test("C3, N2: a user cannot read, await, cancel, inform or occupy another tenant's run", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
 
@@ -74,7 +75,7 @@ test("C3, N2: a user cannot read, await, cancel, signal or occupy another tenant
   }
   await shop.decide('eve@evil', { id: 'o1', tenant: 'acme', isApproved: false })
   await shop.decide(undefined, { id: '@acme/o1', isApproved: false })
-  const signaled = `select id from hf.workflow where signals <> '[]' order by id collate "C"`
+  const signaled = `select run_id as id from hf.job where id in (select run from hf.workflow_event) order by 1`
   await eventually(async () => (await shop.db.query(signaled)).rowCount === 2)
   assert.deepEqual((await shop.db.query(signaled)).rows, [{ id: '@/@acme/o1' }, { id: '@evil/o1' }])
   assert.deepEqual(await start(shop, 'eve@evil'), { id: 'o1', isNew: true })
@@ -112,21 +113,17 @@ test('starting the same ID as another user is a conflict, with or without a tena
   }
 })
 
-test('startWorkflow takes a principal, and stores only what the schema keeps', async () => {
+test('workflowsIn takes a principal, and stores only what the schema keeps', async () => {
   await using shop = await startTenants()
   const principal = { id: 'ada', tenant: 'acme' }
+  const withToken = { ...principal, token: 'secret' }
 
-  await startWorkflow(
-    shop.db,
-    order,
-    { id: 'o1' },
-    { principal: { ...principal, token: 'secret' } },
-  )
+  await workflowsIn(shop.db, { principal: withToken }).start(order, { id: 'o1' })
 
   await shop.until('reserve o1 as ada@acme')
-  const { rows } = await shop.db.query(`select context->'principal' as principal from hf.workflow`)
+  const { rows } = await shop.db.query(`select context->'principal' as principal from hf.job`)
   assert.deepEqual(rows, [{ principal }])
-  await assert.rejects(startWorkflow(shop.db, order, { id: 'o2' }, { principal: { id: '' } }), {
+  await assert.rejects(workflowsIn(shop.db, { principal: { id: '' } }).start(order, { id: 'o2' }), {
     code: 'HF_WORKFLOW_INVALID',
   })
 })

@@ -15,6 +15,7 @@ import {
   sql,
   system,
 } from 'holdfast'
+import { workflowsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
@@ -30,7 +31,6 @@ import {
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
-import { startWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import {
   featureTablesFor,
   serviceContextOf,
@@ -39,6 +39,7 @@ import {
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines, freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { createRoles } from '../../support/documented-roles.ts'
+import { waitFor } from '../../support/leaders/wait-for.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 
 const world = {
@@ -51,9 +52,9 @@ const orders = contract('orders', {})
 const db = sql({ migrations: new URL('./none/', import.meta.url) })
 const cooling = workflow(orders, db, {
   name: 'cooling',
-  state: z.object({ id: z.string() }),
+  input: z.object({ id: z.string() }),
   id: ({ id }) => id,
-  steps: (steps) => steps.sleep('wait', '1h'),
+  run: (w) => w.sleep('wait', '1h'),
 })
 
 const plain = service(orders, db, { handlers: {} })
@@ -138,7 +139,7 @@ for (const engine of engines) {
     assert.deepEqual(await addedBy(withLeader), ['leader', 'token_epoch'])
     assert.deepEqual(await addedBy(withReplicaQuery), ['heartbeat'])
     assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('job')))
-    assert.ok((await addedBy(withWorkflow)).every((name) => name.startsWith('workflow')))
+    assert.ok((await addedBy(withWorkflow)).every((name) => /^(job|workflow)/.test(name)))
     assert.deepEqual(await addedBy(plain), [])
   })
 
@@ -246,24 +247,26 @@ if (engines.includes(postgres)) {
     await migrateAs(roles.migrator, plain)
     await migrateAs(roles.migrator, withWorkflow)
     await using next = await start(withWorkflow, roles.service)
-    await startWorkflow(serviceContextOf(next).database, cooling, { id: 'a' })
+    await workflowsIn(serviceContextOf(next).database).start(cooling, { id: 'a' })
 
     await using restarted = await start(plain, roles.service)
 
     assert.equal((await restarted.inspect()).phase, 'ready')
   })
 
-  test('F1, F2: a release that removes workflows is refused until none is unfinished', async () => {
+  test('F1, F2: a release that removes the last workflow parks its waiting runs', async () => {
     const roles = await openRoles()
     await migrateAs(roles.migrator, withWorkflow)
     await using old = await start(withWorkflow, roles.service)
     const { database } = serviceContextOf(old)
-    await startWorkflow(database, cooling, { id: 'a' })
+    await workflowsIn(database).start(cooling, { id: 'a' })
+    const has = async (status: string): Promise<boolean> =>
+      (await database.query('select from hf.job where status = $1', [status])).rowCount === 1
+    await waitFor('the run waits', () => has('scheduled'))
 
-    await assert.rejects(start(plain, roles.service), { code: 'HF_WORKFLOW_RELEASE_REFUSED' })
-    await database.query('delete from hf.workflow')
     await using next = await start(plain, roles.service)
 
     assert.equal((await next.inspect()).phase, 'ready')
+    assert.ok(await has('parked'))
   })
 }

@@ -78,8 +78,8 @@ test('a healthy deployment passes every check', async () => {
     'postgres-version pass',
     'privileges pass',
     'restore pass',
-    'workflows pass',
     'standbys pass',
+    'workflows pass',
   ])
   assert.deepEqual([code, report.ok], [0, true])
 })
@@ -104,10 +104,10 @@ test('a role that cannot see the standbys gets unknown, which fails only with --
 test('the connection budget counts instances, and the limit of the role', async () => {
   assert.match(
     await check('connection-budget', appUrl, { instances: 8 }),
-    /^fail: up to 104 .*server/,
+    /^fail: up to 120 .*server/,
   )
   await queryOnce(primary.url, 'alter role app connection limit 12')
-  assert.match(await check('connection-budget', appUrl), /^fail: up to 13 .*role allows 12/)
+  assert.match(await check('connection-budget', appUrl), /^fail: up to 15 .*role allows 12/)
   await queryOnce(primary.url, 'alter role app connection limit -1')
 })
 
@@ -123,8 +123,8 @@ test("the budget behind a pooler is judged by the pooler's limit, if it is given
   const budget = (poolerMaxClients: number) =>
     check('connection-budget', pooler.through(appUrl), { instances: 8, poolerMaxClients })
 
-  assert.match(await budget(104), /^pass: up to 104 .*the pooler allows 104 $/)
-  assert.match(await budget(103), /^fail: .*the pooler allows 103/)
+  assert.match(await budget(120), /^pass: up to 120 .*the pooler allows 120 $/)
+  assert.match(await budget(119), /^fail: .*the pooler allows 119/)
 })
 
 test('a skewed clock fails', async () => {

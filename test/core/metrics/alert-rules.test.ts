@@ -129,11 +129,10 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters, stuck events and workflows, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
+test('dead letters, stuck events, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const lag = select('outboxLag', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
-  const stuck = select('workflows', { ...labels, workflow: 'review', state: 'stuck' })
   const age = select('queueAge', { ...labels, job: 'index' })
   const parked = select('jobs', { ...labels, job: 'index', state: 'parked' })
   const series = ['a', 'b'].flatMap((instance) => [
@@ -145,7 +144,6 @@ test('dead letters, stuck events and workflows, and waiting, stuck or parked job
     { series: onInstance(parked, instance), values: '0 0 1x12 0x5' },
     { series: onInstance(dead, instance), values: '0 0 2x12 0x5' },
     { series: onInstance(lag, instance), values: '0 0 601x12 599x5' },
-    { series: onInstance(stuck, instance), values: '0 0 1x12 0x5' },
   ])
   const expected = {
     '1m': [],
@@ -156,7 +154,6 @@ test('dead letters, stuck events and workflows, and waiting, stuck or parked job
       'HoldfastJobsParked',
       'HoldfastJobsStuck',
       'HoldfastJobsWaiting',
-      'HoldfastWorkflowsStuck',
     ],
     '15m': [],
   }

@@ -9,7 +9,6 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
-import { measureWorkflows } from '../../../packages/holdfast/src/features/workflows/measure.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { notebook, notesService } from './notes.ts'
 
@@ -50,22 +49,8 @@ async function insertWaiting(
   )
 }
 
-async function insertWorkflows(
-  database: Database,
-  count: number,
-  status: string,
-  columns: object,
-): Promise<void> {
-  await database.query(
-    `insert into hf.workflow (name, id, status, ${Object.keys(columns).join()})
-     select 'review', gen_random_uuid(), $1, ${Object.values(columns).join()} from generate_series(1, ${count})`,
-    [status],
-    SLOW,
-  )
-}
-
 for (const engine of engines) {
-  test(`${engine.name}: events, workflows and leases are counted by state`, async () => {
+  test(`${engine.name}: events and leases are counted by state`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [], ALL_FEATURES)
@@ -77,16 +62,10 @@ for (const engine of engines) {
       await insertWaiting(database, 4, status, '1 h')
     for (const status of ['parked', 'failed']) await insertWaiting(database, 16, status, '9 h')
     await insertEvents(database, 64, { edge: 'notes>undeclared' })
-    await insertWorkflows(database, 1, 'running', { is_ready: true, wake_at: 'now()' })
-    await insertWorkflows(database, 2, 'running', { wake_at: 'now()' })
-    await insertWorkflows(database, 4, 'compensating', { wake_at: 'now()' })
-    await insertWorkflows(database, 8, 'running', { wake_at: 'now()', stuck_reason: `'x'` })
-    await insertWorkflows(database, 16, 'completed', { expires_at: 'now()' })
     await database.query(
       `insert into hf.lease values ('leader:a', 7, 'me', now() + interval '1 h'), ('leader:b', 1, 'me', '-infinity')`,
     )
 
-    const { workflows } = await measureWorkflows(database, notesService, SLOW.timeoutMs)
     const { outbox, leases } = await measureDatabase(
       database,
       notebook,
@@ -99,7 +78,6 @@ for (const engine of engines) {
       [['notes>archive', 1 + 2 + 8 + 16, 32, 2 + 8 + 16 + 32]],
     )
     assert.equal(Math.round((outbox[0]?.lagMs ?? 0) / 3_600_000), 2)
-    assert.deepEqual(workflows, [{ workflow: 'review', running: 3, compensating: 4, stuck: 8 }])
     assert.deepEqual(
       leases.map(({ name, token }) => [name, token]),
       [['leader:a', '7']],
@@ -114,11 +92,9 @@ if (engines.includes(postgres)) {
     await migrate(database, [], ALL_FEATURES)
     await insertEvents(database, 60_000, { due: `(now() + interval '1 h')` })
     await insertEvents(database, 5, { age: '1 h' })
-    await insertWorkflows(database, 30_000, 'running', { wake_at: 'now()' })
-    await insertWorkflows(database, 30_000, 'completed', { expires_at: 'now()' })
     let rowsRead = Number.NaN
     const READ = `select sum(seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables
-      where relname in ('outbox', 'workflow')`
+      where relname = 'outbox'`
     // The statistics of a transaction can only be read inside it.
     const queryAll: Database['queryAll'] = async (statements) =>
       database.transaction(SLOW, async (tx) => {
@@ -131,11 +107,9 @@ if (engines.includes(postgres)) {
       })
 
     const counting = { queryAll } as Database // Measuring uses only `queryAll`.
-    const { workflows } = await measureWorkflows(counting, notesService, SLOW.timeoutMs)
     const { outbox } = await measureDatabase(counting, notebook, notesService, SLOW.timeoutMs)
 
     assert.equal(outbox[0]?.overdue?.events, 5)
-    assert.equal(workflows[0]?.running, 10_000)
     assert.ok(rowsRead > 10_000 && rowsRead < 25_000, `${rowsRead} rows`)
   })
 }

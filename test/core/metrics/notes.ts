@@ -39,9 +39,9 @@ export const notes = contract('notes', {
 
 const review = workflow(notes, database, {
   name: 'review',
-  state: Note,
+  input: Note,
   id: ({ id }) => id,
-  steps: (steps) => steps.local('read', () => {}),
+  run: (w) => w.transaction('read', () => {}),
 })
 
 export const notesService = service(notes, database, {

@@ -46,11 +46,11 @@ for (const isSharded of [false, true]) {
         })
       }
 
-      // With shards, the workflow's bucket has moved.
+      // With shards, the run's bucket has moved.
       const { audit } = await office.admin('workflows.show', { name: 'file', id: 'first' })
       assert.deepEqual(
         audit.map(({ action }) => action),
-        ['retry', 'pause', 'resume', 'cancel', 'pause', 'resume'],
+        ['retry', 'cancel'],
       )
     })
   }
@@ -76,10 +76,10 @@ test('the registry', async (t) => {
       assert.match(JSON.stringify(await office.admin(name, parameters)), /secret/)
       assert.doesNotMatch(await (await office.send(name, parameters, token)).text(), /secret/)
     }
-    const workflow = { name: 'file', id: 'secret', withInputs: true }
+    const workflow = { name: 'file', id: 'secret' }
     assert.doesNotMatch(
       await (await office.send('workflows.show', workflow, token)).text(),
-      /"key":"secret/,
+      /"key":\\?"secret|"input":"/,
     )
   })
 
@@ -96,27 +96,17 @@ test('the registry', async (t) => {
     assert.deepEqual(await office.admin('audit.list'), [])
   })
 
-  await t.test('audits a repeated action on a workflow only once', async () => {
-    const [one, all] = [
-      { name: 'file', id: 'repeated' },
-      { name: 'file', all: true },
-    ]
-    await office.open(one.id, one.id)
-    const actions = [
-      ['resume', one],
-      ['resume', all],
-      ['pause', one],
-      ['resume', one],
-      ['pause', all],
-      ['resume', all],
-      ['cancel', one],
-    ] as const
+  await t.test('audits a repeated cancellation of a run only once', async () => {
+    const run = { name: 'file', id: 'repeated' }
+    await office.open(run.id, run.id)
 
-    for (const [action, workflow] of actions.flatMap((each) => [each, each]))
-      await office.admin(`workflows.${action}`, workflow)
+    await office.admin('workflows.cancel', run)
+    await office.admin('workflows.cancel', run)
 
-    const entries = (await office.admin('audit.list')).map(({ action }) => action)
-    assert.deepEqual(entries.toSorted(), ['cancel', 'pause', 'pause', 'resume', 'resume'])
+    assert.deepEqual(
+      (await office.admin('audit.list')).map(({ action }) => action),
+      ['cancel'],
+    )
     await databases.onEachShard('delete from hf.audit')
   })
 
@@ -124,20 +114,19 @@ test('the registry', async (t) => {
     await databases.onEachShard(`alter table hf.audit add check (reason <> 'refused')`)
     const workflow = { name: 'file', id: 'secret' }
     assert.equal(
-      (await office.send('workflows.pause', { ...workflow, reason: 'refused' })).status,
+      (await office.send('workflows.abandon', { ...workflow, reason: 'refused' })).status,
       500,
     )
-    assert.equal((await office.admin('workflows.show', workflow)).isPaused, false)
+    assert.equal((await office.admin('workflows.show', workflow)).status, 'running')
   })
 
-  await t.test('deletes entries after 90 days, except those that a feature keeps', async () => {
-    await office.admin('workflows.pause', { name: 'file', all: true })
+  await t.test('deletes entries after 90 days', async () => {
     await office.admin('reconciliations.compare', { name: 'sales', reason: 'old' })
     await databases.onEachShard(`update hf.audit set at = at - interval '91 days'`)
     await office.admin('reconciliations.compare', { name: 'sales', reason: 'new' })
     assert.deepEqual(
       (await office.admin('audit.list')).map(({ kind, reason }) => `${kind} ${reason}`),
-      ['reconciliation new', 'workflow '],
+      ['reconciliation new'],
     )
   })
 
@@ -176,15 +165,15 @@ test('a change by filter needs --yes, and reaches only what matches, on every sh
   const skip = 'dead-letters skip --all --edge=desk>books --reason=x'
   await eventually(async () => assert.match(await run(skip), /discard 4 dead letters/))
   await eventually(async () =>
-    assert.match(await run('workflows retry file --all --error=ink'), /retry 4 workflows/),
+    assert.match(await run('workflows retry file --all --error=ink'), /retry 4 runs/),
   )
 
   assert.match(await run('jobs cancel scan --all'), /cancel 4 jobs/)
   assert.equal((await office.send('jobs.cancel', { name: 'scan' })).status, 400)
   assert.match(await run('jobs cancel scam --all'), /unknown job/)
-  assert.match(await run('workflows cancel file a --tenant=other'), /--tenant needs --all/)
+  assert.match(await run('workflows cancel file a --tenant=other'), /'@other\/a' was not found/)
   for (const filter of ['--error=paper', '--tenant=other'])
-    assert.match(await run(`workflows cancel file --all --yes ${filter}`), /no workflows match/)
+    assert.match(await run(`workflows cancel file --all --yes ${filter}`), /no runs match/)
   assert.match(await run(`${skip} --yes --tenant=other`), /0 skipped/)
   assert.deepEqual(await office.admin('audit.list'), [])
 

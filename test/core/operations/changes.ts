@@ -92,7 +92,7 @@ async function waitForBackgroundWork(office: Office): Promise<void> {
   })
 }
 
-/** The workflows and the dead letters are spread over both shards. */
+/** The runs and the dead letters are spread over both shards. */
 export const CHANGES: readonly Change[] = [
   {
     operation: 'workflows.retry',
@@ -101,9 +101,7 @@ export const CHANGES: readonly Change[] = [
       await office.open(WORKFLOW.id, keyIn(0))
       await office.open('second', keyIn(1))
       await eventually(async () =>
-        assert.ok(
-          ((await office.admin('workflows.show', WORKFLOW)).failingSteps[0]?.attempts ?? 0) > 0,
-        ),
+        assert.ok((await office.admin('workflows.show', WORKFLOW)).entries[0]?.setback),
       )
       return onWorkflow('retry')()
     },
@@ -134,8 +132,6 @@ export const CHANGES: readonly Change[] = [
     entry: { kind: 'override', subject: 'desk', action: 'clear' },
     request: () => ({ command: ['overrides', 'clear', 'desk'], parameters: { target: 'desk' } }),
   },
-  { operation: 'workflows.pause', entry: { action: 'pause' }, request: onWorkflow('pause') },
-  { operation: 'workflows.resume', entry: { action: 'resume' }, request: onWorkflow('resume') },
   { operation: 'workflows.cancel', entry: { action: 'cancel' }, request: onWorkflow('cancel') },
   {
     operation: 'workflows.abandon',
@@ -145,14 +141,6 @@ export const CHANGES: readonly Change[] = [
       parameters: { name: 'file', id: 'second' },
     }),
   },
-  ...(['pause', 'resume'] as const).map((action): Change => ({
-    operation: `workflows.${action}`,
-    entry: { kind: 'workflow', subject: 'file', action },
-    request: () => ({
-      command: ['workflows', action, 'file', '--all'],
-      parameters: { name: 'file', all: true },
-    }),
-  })),
   {
     operation: 'deadLetters.redrive',
     entry: { kind: 'dead-letter', subject: EDGE, action: 'redrive', count: 2 },

@@ -40,7 +40,7 @@ const crm = contract('crm', {
   saved: event({ payload: input }),
   lost: event({ payload: input }),
 })
-const desk = contract('desk', {
+const billing = contract('billing', {
   keyed,
   local: keyed,
   plain: command({ input }),
@@ -49,7 +49,7 @@ const desk = contract('desk', {
 const front = contract('front', {})
 const toSms = edge(sms, { deadline: '1s', only: 'all' })
 const toCrm = edge(crm, { deadline: '1s', only: 'all' })
-const toDesk = edge(desk, { deadline: '3s', only: ['plain'] })
+const toBilling = edge(billing, { deadline: '3s', only: ['plain'] })
 
 const crmService = service(crm, database, { handlers: { save: run } })
 const handlers = { keyed: run, local: run, plain: prepared, read: () => true }
@@ -61,17 +61,17 @@ function createOffice(...services: Service[]) {
 
 test('every kind of retried work exposes a command of an external service, unless it cannot call it', () => {
   const office = createOffice(
-    service(desk, database, {
+    service(billing, database, {
       uses,
       handlers: { ...handlers, keyed: prepared, read: { ...prepared, run: () => true } },
       subscriptions: [subscribe(crm.saved, prepared), subscribe(crm.lost, run)],
-      jobs: [job(desk, database, { name: 'print', input, run })],
+      jobs: [job(billing, database, { name: 'print', input, run })],
       workflows: [
-        workflow(desk, database, {
+        workflow(billing, database, {
           name: 'ship',
-          state: input,
+          input,
           id: () => 'one',
-          steps: (steps) => steps.run('pack', run),
+          run: (w) => w.step('pack', run),
         }),
       ],
       schedules: [
@@ -85,15 +85,15 @@ test('every kind of retried work exposes a command of an external service, unles
     }),
   )
   const callers = [
-    'desk.keyed',
-    'desk.read',
-    'desk<crm.saved',
-    'desk#print',
-    'desk:ship/pack',
-    'desk@remind',
-    'desk.leader:text',
+    'billing.keyed',
+    'billing.read',
+    'billing<crm.saved',
+    'billing#print',
+    'billing:ship',
+    'billing@remind',
+    'billing.leader:text',
   ]
-  assert.deepEqual(findExposedCommands(office), [{ edge: 'desk>sms.send', callers }])
+  assert.deepEqual(findExposedCommands(office), [{ edge: 'billing>sms.send', callers }])
 })
 
 test('the subscription of a service in another language is retried work', () => {
@@ -104,11 +104,11 @@ test('the subscription of a service in another language is retried work', () => 
   ])
 })
 
-const deskService = service(desk, database, { uses, handlers })
+const billingService = service(billing, database, { uses, handlers })
 const chain = createOffice(
-  deskService,
+  billingService,
   service(front, database, {
-    uses: [toDesk],
+    uses: [toBilling],
     handlers: {},
     subscriptions: [subscribe(crm.saved, prepared)],
   }),
@@ -122,32 +122,32 @@ function lint(office: typeof chain, options?: MapOptions): string[] {
 }
 
 test('the lint reports the calls of a command without a key only if retried work may call that command', () => {
-  assert.deepEqual(lint(chain), ['desk>sms.send', 'front>desk.plain'])
-  assert.deepEqual(lint(createOffice(deskService)), [])
+  assert.deepEqual(lint(chain), ['billing>sms.send', 'front>billing.plain'])
+  assert.deepEqual(lint(createOffice(billingService)), [])
   assert.deepEqual(lint(chain, { causes: { 'front<crm.saved': { calls: {} } } }), [])
 })
 
 test('an override warns about the commands above and below the calls that it can reject', () => {
   const warnings = new Map(listTargets(chain).map(({ name, warning }) => [name, warning]))
-  for (const target of ['desk>crm', 'desk>crm.save', 'crm', 'crm.save', 'front>desk'])
-    assert.match(warnings.get(target) ?? '', /desk>sms\.send, front>desk\.plain/, target)
-  for (const target of ['front<crm.saved', 'desk.read', 'front'])
+  for (const target of ['billing>crm', 'billing>crm.save', 'crm', 'crm.save', 'front>billing'])
+    assert.match(warnings.get(target) ?? '', /billing>sms\.send, front>billing\.plain/, target)
+  for (const target of ['front<crm.saved', 'billing.read', 'front'])
     assert.equal(warnings.get(target), null, target)
 })
 
 test("a workflow's call step exposes the commands of its callee", () => {
-  const toKeyed = edge(desk, { deadline: '3s', only: ['keyed'] })
+  const toKeyed = edge(billing, { deadline: '3s', only: ['keyed'] })
   const ship = workflow(front, database, {
     name: 'ship',
-    state: input,
+    input,
     id: () => 'one',
-    steps: (steps) => steps.pivot('notify', toKeyed.keyed, { input: () => ({}) }),
+    run: (w) => w.call('notify', toKeyed.keyed, {}, { pivot: true }),
   })
   const office = createOffice(
-    service(desk, database, { uses, handlers: { ...handlers, keyed: prepared } }),
+    service(billing, database, { uses, handlers: { ...handlers, keyed: prepared } }),
     service(front, database, { uses: [toKeyed], handlers: {}, workflows: [ship] }),
   )
-  assert.deepEqual(findExposedCommands(office, { failing: 'front>desk' }), [
-    { edge: 'desk>sms.send', callers: ['desk.keyed'] },
+  assert.deepEqual(findExposedCommands(office, { failing: 'front>billing' }), [
+    { edge: 'billing>sms.send', callers: ['billing.keyed'] },
   ])
 })

@@ -77,12 +77,12 @@ const work = job(desk, database, {
 
 const inform = workflow(desk, database, {
   name: 'inform',
-  state: Work,
+  input: Work,
   id: () => 'one',
-  steps: (steps) =>
-    steps
-      .pivot('notify', toAgent.notify, { input: () => ({}) })
-      .local('finish', () => void (counts.finished += 1)),
+  async run(w) {
+    await w.call('notify', toAgent.notify, {}, { pivot: true })
+    await w.transaction('finish', () => void (counts.finished += 1))
+  },
 })
 
 const office = system('office', {

@@ -75,14 +75,14 @@ const print = job(front, database, {
 
 const ship = workflow(front, database, {
   name: 'ship',
-  state: Item,
+  input: Item,
   id: ({ id }) => `${id}`,
   retry: { maxAttempts: 1 },
-  steps: (steps) =>
-    steps
-      .local('pack', ({ state }) => work('workflow', state.id))
-      .call('check', toMiddle.check, { input: ({ state }) => state })
-      .local('record', ({ tx, state }) => record(tx, 'workflow', state.id)),
+  async run(w, item) {
+    await w.transaction('pack', () => work('workflow', item.id))
+    await w.call('check', toMiddle.check, item)
+    await w.transaction('record', ({ tx }) => record(tx, 'workflow', item.id))
+  },
 })
 
 export const depot = system('depot', {

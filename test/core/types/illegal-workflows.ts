@@ -1,7 +1,7 @@
 /**
  * Workflows that must not compile, in the format of `illegal.ts`. None of this code runs.
  */
-import { command, compensation, contract, edge, event, query, workflow, sql } from 'holdfast'
+import { command, compensation, contract, edge, event, on, query, sql, workflow } from 'holdfast'
 import { z } from 'zod'
 
 const Item = z.object({ item: z.string() })
@@ -15,51 +15,49 @@ const hotel = contract('hotel', {
   approved: event({ payload: Item }),
 })
 const rooms = edge(hotel, { only: 'all', deadline: '3s' })
-const input = (): { item: string } => ({ item: 'a' })
-const id = (): string => 't1'
+const item = { item: 'a' }
+const input = (): { item: string } => item
 const compensate = rooms.release
 
 workflow(contract('trips', {}), sql({ migrations: new URL('file:///migrations/') }), {
   name: 'trip',
-  state: z.object({ tripId: z.string(), cents: z.int() }),
-  id,
-  steps: (steps) => {
-    steps.call('legal', rooms.reserve, { input, compensate, save: () => ({ cents: 1 }) })
-    // @ts-expect-error a pivot needs a key: WorkflowStepNeedsAKey
-    steps.pivot('a', rooms.notify, { input })
-    // @ts-expect-error a call needs a key: WorkflowStepNeedsAKey
-    steps.call('a', rooms.notify, { input, compensate: { call: rooms.charge, input } })
-    // @ts-expect-error a compensation needs a key: WorkflowStepNeedsAKey
-    steps.call('a', rooms.charge, { input, compensate: { call: rooms.notify, input } })
-    // @ts-expect-error a command needs a compensation: CallNeedsACompensationOrAPivot
-    steps.call('a', rooms.reserve, { input })
+  input: z.object({ tripId: z.string(), cents: z.int() }),
+  id: ({ tripId }) => tripId,
+  events: { approved: on(hotel.approved, (payload) => payload.item) },
+  async run(w, trip) {
+    const { room } = await w.call('legal', rooms.reserve, item, { compensate })
+    await w.call('query', rooms.count, item)
+    // @ts-expect-error a pivot needs a key: CommandNeedsAnIdempotencyKey
+    await w.call('a', rooms.notify, item, { pivot: true })
+    // @ts-expect-error a call needs a key: CommandNeedsAnIdempotencyKey
+    await w.call('a', rooms.notify, item, { compensate: { call: rooms.charge, input } })
+    // @ts-expect-error a compensation needs a key: CommandNeedsAnIdempotencyKey
+    await w.call('a', rooms.charge, item, { compensate: { call: rooms.notify, input } })
+    // @ts-expect-error a command needs options: CommandNeedsCompensateOrPivot
+    await w.call('a', rooms.reserve, item)
+    // @ts-expect-error a command needs a compensation: CommandNeedsCompensateOrPivot
+    await w.call('a', rooms.reserve, item, {})
     // @ts-expect-error a compensation belongs to its call: '"reserve"' is not assignable to type '"charge"'
-    steps.call('a', rooms.charge, { input, compensate })
-    // @ts-expect-error a query is not compensated: NothingToCompensate
-    steps.call('a', rooms.count, { input, compensate })
+    await w.call('a', rooms.charge, item, { compensate })
+    // @ts-expect-error a query is not compensated: 'compensate' does not exist
+    await w.call('a', rooms.count, item, { compensate })
+    // @ts-expect-error a pivot is not compensated: PivotIsNeverCompensated
+    await w.step('a', () => {}, { pivot: true, compensate() {} })
     // @ts-expect-error an input matches the operation: 'item' is missing
-    steps.call('a', rooms.reserve, { input: () => ({}), compensate })
-    // @ts-expect-error a step reads only fields of the state: 'price' does not exist
-    steps.local('a', ({ state }) => ({ cents: state.price }))
-    // @ts-expect-error a step returns only fields of the state: price
-    steps.local('a', () => ({ price: 1 }))
-    // @ts-expect-error a field of the state keeps its type: 'string' is not assignable to type 'number'
-    steps.call('a', rooms.reserve, { input, compensate, save: () => ({ cents: '1' }) })
+    await w.call('a', rooms.reserve, {}, { compensate })
+    // @ts-expect-error a step reads only fields of the input: 'price' does not exist
+    await w.step('a', () => trip.price)
+    // @ts-expect-error a result keeps its type: 'string' is not assignable to type 'number'
+    await w.again({ ...trip, cents: room })
     // @ts-expect-error a wait needs a timeout: 'timeout' is missing
-    steps.waitFor('a', hotel.approved, { id })
-    // @ts-expect-error a pivot is not nested: 'pivot' does not exist
-    steps.group('a', { if: () => true }, (group) => group.pivot('b', rooms.charge, { input }))
-
-    const after = steps.pivot('pivot', rooms.charge, { input })
-    // @ts-expect-error a call after the pivot is not compensated: NothingToCompensate
-    after.call('a', rooms.reserve, { input, compensate })
-    // @ts-expect-error a local step after the pivot is not compensated: NothingToCompensate
-    after.local('a', () => {}, { compensate: () => {} })
-    // @ts-expect-error a workflow cannot abort after the pivot: 'abort' does not exist
-    after.local('a', ({ abort }) => abort('late'))
-    // @ts-expect-error a wait after the pivot handles its timeout: 'onTimeout' is missing
-    after.waitFor('a', hotel.approved, { id, timeout: '1h' })
-    // @ts-expect-error a workflow has one pivot: 'pivot' does not exist
-    after.pivot('a', rooms.charge, { input })
+    await w.wait('a', 'approved', {})
+    // @ts-expect-error a wait names a declared event: '"paid"' is not assignable
+    await w.wait('a', 'paid', { timeout: '1h' })
+    // @ts-expect-error a wait can time out: possibly 'undefined'
+    void (await w.wait('a', 'approved', { timeout: '1h' })).payload
+    // @ts-expect-error a result is stored as data: 'size' does not exist on type 'never'
+    void (await w.step('a', () => new Map())).size
+    // @ts-expect-error a step that is compensated may have no result: possibly 'undefined'
+    await w.step('a', input, { compensate: ({ output }) => output.item })
   },
 })

@@ -17,9 +17,6 @@ import { findViolations, readFacts } from './migration-policy.ts'
 
 const HISTORY = 'test/golden/framework-migrations.txt'
 
-/** It was released together with the table that it indexes, so no version upgrades with it. */
-const EXEMPT = 'hf:workflows/0002_children.sql'
-
 const lines = readFileSync(HISTORY, 'utf8').trim().split('\n')
 
 /** In the order in which they were written. */
@@ -64,12 +61,7 @@ test('no migration blocks a table or breaks the previous version', async () => {
   await script(upgraded, `create schema hf; ${MIGRATION_TABLE}`)
 
   for (const { migration, entry } of migrations) {
-    const violations = await findViolations(upgraded, migration)
-    assert.equal(
-      violations.length > 0,
-      entry.startsWith(EXEMPT),
-      `${entry} ${violations.join('\n')}`,
-    )
+    assert.deepEqual(await findViolations(upgraded, migration), [], entry)
   }
 
   // A new database gets the migrations in another order.
@@ -96,7 +88,7 @@ const CASES: readonly (readonly [sql: string, expected: RegExp, name?: string])[
   [`alter table hf.inbox validate constraint positive`, /^$/],
   [`create unique index concurrently job_b on hf.job (b)`, /^breaks/],
   [`create table hf.child (id uuid references hf.inbox)`, /breaks/],
-  [`alter table hf.workflow rename progress to state`, /^breaks/],
+  [`alter table hf.job rename progress to state`, /^breaks/],
   [`alter table hf.job alter priority drop default`, /^breaks/],
   [`drop index concurrently hf.job_timer`, /^breaks/],
   [`drop function hf.inbox_kind`, /^breaks/],

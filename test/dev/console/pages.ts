@@ -14,10 +14,7 @@ export async function listViews(market: RunningMarket): Promise<Readonly<Record<
     (await market.api('GET /api/traces', { edge, status: 'error' })).items.at(-1),
   )
   const { service, name, id } = await eventually(
-    async () =>
-      (await market.api('GET /api/workflows', { status: 'compensated' })).items.toSorted(
-        (a, b) => b.updatedAtMs - b.startedAtMs - (a.updatedAtMs - a.startedAtMs),
-      )[0],
+    async () => (await market.api('GET /api/workflows', { status: 'compensated' })).items[0],
   )
   const lists = [
     'map',

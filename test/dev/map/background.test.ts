@@ -7,8 +7,8 @@ import { test } from 'node:test'
 import {
   contract,
   edge,
+  leader,
   query,
-  type Workflow,
   workflow,
   schedule,
   service,
@@ -21,10 +21,7 @@ import {
   aggregateTelemetry,
   buildMap,
   diffMaps,
-  findWorkflowConflicts,
   renderMermaid,
-  renderWorkflowSvg,
-  renderWorkflowText,
   renderSvg,
   renderText,
   type SystemMap,
@@ -34,19 +31,9 @@ import { observeSimulation } from '../../../packages/dev/src/sim/index.ts'
 import { runCli } from '../../support/command-line.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks } from '../../support/leaders/system.ts'
-import {
-  createTravel,
-  database,
-  defaults,
-  pay,
-  rooms,
-  travel,
-  trips,
-} from '../../support/travel/system.ts'
+import { createTravel, database, defaults, travel, trips } from '../../support/travel/system.ts'
 
 const map = buildMap(travel)
-const [booking] = map.graph.workflows
-assert.ok(booking)
 
 function pathOf({ paths }: SystemMap, name: string): SystemMap['paths'][number] {
   const path = paths.find((each) => each.name === name)
@@ -54,54 +41,37 @@ function pathOf({ paths }: SystemMap, name: string): SystemMap['paths'][number] 
   return path
 }
 
-test('a workflow lists its steps in order, with compensations and both layers of retries', () => {
-  assert.deepEqual(
-    renderWorkflowText(booking).map((line) => line.trim().replaceAll(/ {2,}/g, ' | ')),
-    [
-      'trips:booking | compensated unless it reaches its pivot within 72 h; at most 100 at a time',
-      '1 nights | for each item, at most 20',
-      '1.1 reserve | call hotel.reserve | edge: 3 attempts in 2 s; workflow: 5 attempts in 72 h',
-      'compensate: hotel.release | edge: 3 attempts in 2 s; workflow: retries for 7 d',
-      '2 checks | in parallel',
-      '2a.1 limit | local transaction | workflow: retries for 72 h',
-      'compensate: local transaction | workflow: retries for 7 d',
-      '2b.1 review (conditional) | wait for risk.cleared or risk.flagged | after 48 h, compensates',
-      // The pivot declares `maxAttempts`, which does not apply to it.
-      '3 charge (PIVOT) | call bank.charge | edge: 3 attempts in 3 s; workflow: retries for 7 d',
-      '4 settle | repeat, at most 10 times',
-      '4.1 pause | sleep 1 h',
-      '4.2 poll | call bank.isSettled | edge: 3 attempts in 3 s; workflow: retries for 7 d',
-      '5 finish (conditional) | group',
-      '5.1 confirm | local transaction | workflow: retries for 7 d',
-    ],
+test('a workflow is one node, with its timeout, events and limits', () => {
+  assert.ok(
+    renderText(map).includes(
+      '  trips:booking  timeout 72 h; waits for cleared, flagged; 20 at a time per instance; 100 at a time; 45 attempts per step',
+    ),
   )
+  assert.deepEqual(map.graph.jobs, [])
 })
 
-test("a workflow's calls are not on the path of a request", () => {
+test("a workflow's commands are not on the path of a request", () => {
   const [quote, book] = [pathOf(map, 'trips.quote'), pathOf(map, 'trips.book')]
 
   assert.deepEqual(
-    [quote.waits.enforcedMs, quote.waits.path],
-    [2_000, ['trips.quote', 'hotel.price']],
+    map.calls.filter((each) => !each.isBackgroundOnly).map(({ edge: { name } }) => name),
+    ['trips>hotel.price', 'trips>bank.isSettled'],
   )
-  assert.ok(!quote.availability.needs.includes('bank'))
+  assert.equal(quote.waits.enforcedMs, 2_000 + 3_000)
   assert.deepEqual(quote.asyncDependencies, [])
   assert.deepEqual([book.waits.enforcedMs, book.availability.needs], [0, ['trips', 'db(trips)']])
   assert.deepEqual(book.asyncDependencies, ['bank', 'hotel'])
 })
 
 test('`causes` puts a call of a workflow on the path of a handler that also makes it', () => {
-  const causes = { 'trips.quote': { calls: { 'trips>bank.isSettled': 1 } } }
+  const causes = { 'trips.quote': { calls: { 'trips>bank.charge': 1 } } }
   const shared = buildMap(travel, { causes })
 
   assert.ok(pathOf(shared, 'trips.quote').availability.needs.includes('bank'))
-  assert.match(
-    renderText(shared).join('\n'),
-    /==isSettled==>.*may also be called by workflow booking/,
-  )
+  assert.match(renderText(shared).join('\n'), /==charge==>.*may also be called by workflow booking/)
 })
 
-test("a handler is charged for its own edge to a workflow's operation, and for a schedule's calls", () => {
+test("a handler is charged for its own edge to a leader's operation, and for a schedule's calls", () => {
   const lookup = query({ input: z.object({}), output: z.void() })
   const prices = contract('prices', { get: lookup })
   const shop = contract('shop', { view: lookup })
@@ -118,12 +88,7 @@ test("a handler is charged for its own edge to a workflow's operation, and for a
       uses: [slow, fast],
       handlers: { view: handler },
       schedules: [schedule('refresh', { cron: '@daily' }, handler)],
-      workflows: [
-        workflow(shop, database, {
-          ...defaults,
-          steps: (steps) => steps.call('get', slow.get, { input: () => ({}) }),
-        }),
-      ],
+      leaders: [leader('get', { every: '5s', uses: [slow.get] }, handler)],
     }),
     service(prices, sql({ migrations: new URL('file:///prices/') }), {
       handlers: { get: () => undefined },
@@ -159,7 +124,7 @@ test('the calls in flight of background work are unknown, and not zero', () => {
 
   assert.deepEqual(
     known.map((each) => each.edge.name),
-    ['trips>hotel.price'],
+    ['trips>hotel.price', 'trips>bank.isSettled'],
   )
 })
 
@@ -206,13 +171,11 @@ test("a simulated leader's calls are observed on its declared edges", async () =
   )
 })
 
-test('the diagrams show steps, awaited events, schedules and the protection of effects', () => {
+test('the diagrams show workflows, awaited events, schedules and the protection of effects', () => {
   // The description of an SVG repeats the text format.
   const svg = renderSvg(map).replace(/<desc.*<\/desc>/s, '')
   const common = [
-    'charge (PIVOT)',
-    'checks: in parallel',
-    'hotel.release',
+    'workflow booking',
     'cleared (awaited',
     'Europe/Berlin',
     'bank.report: fenced',
@@ -232,111 +195,36 @@ test('the examples in docs/test/map.md match the actual output', () => {
 
   for (const part of example.split('…\n'))
     assert.ok(renderText(map).join('\n').includes(part), part)
-  assert.equal(
-    readFileSync('docs/build/workflow.svg', 'utf8'),
-    renderWorkflowSvg(booking),
-    'Run `npm run holdfast -- map test/support/travel --workflow booking --svg docs/build/workflow.svg`.',
-  )
 })
 
-const input = (): { id: string } => ({ id: 'a' })
-const nothing = (): undefined => undefined
-
-/** Builds the map of a version of the workflow that has the given local steps after a reservation. */
-function version(names: readonly string[], options: object = {}): SystemMap {
-  const declared: Workflow = workflow(trips, database, {
-    ...defaults,
-    ...options,
-    steps: (steps) => {
-      steps.call('reserve', rooms.reserve, { input, compensate: rooms.release })
-      for (const name of names)
-        if (name === 'charge') steps.pivot(name, pay.charge, { input })
-        else steps.local(name, nothing)
-    },
-  })
-  return buildMap(createTravel({ workflows: [declared] }))
-}
-
-function conflicts(after: SystemMap): string {
-  return findWorkflowConflicts(version(['a', 'b']), after)
-    .map(({ message, affected }) => `${message}: ${affected}`)
-    .join('\n')
-}
-
-test('the diff reports a changed step order, schedule and leader', () => {
-  const changed = buildMap(createTravel({ cron: '0 3 * * *', notifies: false }))
-  const differences = [
-    ...diffMaps(version(['a', 'b']), version(['b', 'a'])),
-    ...diffMaps(map, changed),
-  ]
+test('the diff reports an added and a removed workflow, and a changed schedule and leader', () => {
+  const refund = workflow(trips, database, { ...defaults, name: 'refund', async run() {} })
+  const changed = buildMap(
+    createTravel({ workflows: [refund], cron: '0 3 * * *', notifies: false }),
+  )
+  const differences = diffMaps(map, changed)
 
   assert.deepEqual(
     differences
-      .filter(({ kind }) => ['workflow', 'step', 'leader'].includes(kind))
-      .map(({ name, before, after }) => [name, before, after]),
-    [
-      ['trips:booking', ['steps: reserve, a, b'], ['steps: reserve, b, a']],
-      ['ledger.leader:statements', ['bank.notify: UNPROTECTED'], []],
-    ],
+      .filter(({ kind }) => kind === 'workflow' || kind === 'job')
+      .map(({ change, name }) => `${change} ${name}`),
+    ['removed trips:booking', 'added trips:refund'],
   )
+  assert.partialDeepStrictEqual(differences, [
+    { name: 'ledger.leader:statements', before: ['bank.notify: UNPROTECTED'] },
+  ])
   assert.deepEqual(differences.find(({ name }) => name === 'hotel@expire')?.after, [
     'runs `0 3 * * * Europe/Berlin`',
   ])
   assert.deepEqual(diffMaps(map, buildMap(createTravel())), [])
 })
 
-test('running workflows can continue on added or reordered steps, and on a compatible state', () => {
-  const required = defaults.state.extend({ n: z.int() })
-
-  assert.equal(conflicts(version(['b', 'new', 'a', 'charge'])), '')
-  assert.equal(
-    conflicts(version(['a', 'b'], { state: defaults.state.extend({ n: z.int().default(0) }) })),
-    '',
-  )
-  assert.equal(
-    conflicts(version(['a', 'b'], { state: required, version: 2, upcast: { 1: nothing } })),
-    '',
-  )
-})
-
-test('the diff flags each change that running workflows cannot continue on', () => {
-  const state = defaults.state.extend({ n: z.int() })
-
-  assert.equal(
-    conflicts(version(['a'])),
-    "step 'b' was removed or renamed: unfinished workflows that have started 'b'",
-  )
-  assert.match(conflicts(version(['a', 'charge', 'b'])), /^step 'b' was changed .*after-pivot/)
-  assert.equal(
-    conflicts(buildMap(createTravel({ workflows: [] }))),
-    'this release does not declare it: unfinished workflows',
-  )
-  assert.match(
-    conflicts(version(['a', 'b'], { version: 3, upcast: { 2: nothing } })),
-    /no upcaster for state version 1/,
-  )
-  assert.match(conflicts(version(['a', 'b'], { state })), /^`n` of the state is now required/)
-})
-
 const holdfast = (...args: readonly string[]) => runCli([...args, 'test/support/travel'])
-
-test('`map --workflow` prints one workflow, and rejects an unknown name or an option that it would ignore', async () => {
-  const unknown = await holdfast('map', '--workflow', 'checkout')
-  const ignored = await holdfast('map', '--workflow', 'booking', '--max-depth', '1')
-
-  assert.equal(
-    (await holdfast('map', '--workflow', 'booking')).out,
-    `${renderWorkflowText(booking).join('\n')}\n`,
-  )
-  assert.deepEqual([unknown.code, ignored.code], [2, 2])
-  assert.match(unknown.errors, /no workflow 'checkout'.*trips:booking/s)
-  assert.match(ignored.errors, /--max-depth cannot be used with --workflow/)
-})
 
 test('`explain` names the background work that uses an edge', async () => {
   assert.match(
     (await holdfast('explain', 'trips>hotel')).out,
-    /release\n {2}compensation of trips:booking\/reserve \(edge: 3 attempts in 2 s; workflow: retries for 7 d\)/,
+    /release\n {2}may be called by workflow booking/,
   )
   assert.match(
     (await holdfast('explain', 'ledger>bank')).out,

@@ -21,13 +21,13 @@ const git = (root: string, ...args: readonly string[]): string =>
     encoding: 'utf8',
   })
 
-const plan = { deadline: '1s', input: 'id: z.string()', refuses: '', step: 'wait' }
+const plan = { deadline: '1s', input: 'id: z.string()', refuses: '', name: 'checkout' }
 
 /**
  * Writes a system in which orders calls and subscribes to payments, whose contract is in a
  * workspace package.
  */
-function write(root: string, { deadline, input, refuses, step }: typeof plan): void {
+function write(root: string, { deadline, input, refuses, name }: typeof plan): void {
   writeFileSync(
     join(root, 'packages/payments/index.js'),
     `import { command, contract, event } from 'holdfast'
@@ -45,7 +45,7 @@ function write(root: string, { deadline, input, refuses, step }: typeof plan): v
      const db = (name: string) => sql({ migrations: new URL(name, 'file:///') })
      const pay = edge(payments, { deadline: '${deadline}' })
      const checkout = workflow(contract('orders', {}), db('orders'), {
-       name: 'checkout', state: z.object({}), id: () => 'a', steps: (s) => s.sleep('${step}', '1s'),
+       name: '${name}', input: z.object({}), id: () => 'a', run: (w) => w.sleep('wait', '1s'),
      })
      export const shop = system('shop', { services: [
        service(contract('orders', {}), db('orders'), {
@@ -118,11 +118,11 @@ test('a changed edge is shown as a row with its old and new values', async () =>
   assert.equal(code, 0)
 })
 
-test('a renamed step is flagged as a change that running workflows cannot continue on', async () => {
-  const { code, out } = await run(['map', '--diff', 'HEAD'], { step: 'pause' })
+test('a renamed workflow is reported, with the command that checks its runs', async () => {
+  const { code, out } = await run(['map', '--diff', 'HEAD'], { name: 'purchase' })
 
-  assert.match(out, /\| \+ \| step \| `orders:checkout\/pause` \|/)
-  assert.match(out, /cannot continue on.*`orders:checkout` \| step 'wait' was removed or renamed/s)
+  assert.match(out, /\| − \| workflow \| `orders:checkout` \|/)
+  assert.match(out, /\| \+ \| workflow \| `orders:purchase` \|.*`holdfast workflows check`/s)
   assert.equal(code, 0)
 })
 

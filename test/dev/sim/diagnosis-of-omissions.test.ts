@@ -49,16 +49,15 @@ const toInsurer = edge(insurer, { only: 'all', deadline: '1s' })
 
 const booking = workflow(desk, database, {
   name: 'booking',
-  state: Rental,
+  input: Rental,
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps
-      .call('hold', toDepot.hold, { input: ({ state }) => state, compensate: toDepot.release })
-      .call('insure', toInsurer.cover, {
-        input: ({ state }) => state,
-        compensate: { call: toInsurer.cancel, input: () => ({ id: 'another' }) },
-      })
-      .pivot('confirm', toDepot.confirm, { input: ({ state }) => state }),
+  async run(w, rental) {
+    await w.call('hold', toDepot.hold, rental, { compensate: toDepot.release })
+    await w.call('insure', toInsurer.cover, rental, {
+      compensate: { call: toInsurer.cancel, input: () => ({ id: 'another' }) },
+    })
+    await w.call('confirm', toDepot.confirm, rental, { pivot: true })
+  },
 })
 
 const rentals = system('rentals', {

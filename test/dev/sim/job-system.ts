@@ -55,47 +55,50 @@ const index = job(work, database, {
   },
 })
 
+const ping = job(work, database, {
+  name: 'ping',
+  input: z.int(),
+  run: ({ complete }) => complete(() => {}),
+})
+
 const billing = workflow(work, database, {
   name: 'billing',
-  state: State,
+  input: State,
   id: ({ id }) => id,
-  repeatWhile: () => true,
-  timeout: '40d',
-  steps: (steps) =>
-    steps
-      .runPivot('charge', ({ idempotencyKey, complete }) =>
-        complete(({ tx }) => record(tx, idempotencyKey)),
-      )
-      .sleep('month', '30d'),
+  async run(w, input) {
+    await w.transaction('charge', ({ tx }) => record(tx, crypto.randomUUID()), { pivot: true })
+    await w.sleep('month', '30d')
+    return w.again(input)
+  },
 })
 
 const item = workflow(work, database, {
   name: 'item',
-  state: State,
+  input: State,
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps
-      .local('book', ({ tx, id }) => record(tx, id), {
-        compensate: ({ tx, id }) => record(tx, `undo ${id}`, -1),
-      })
-      .run('confirm', () => undefined, { compensate: () => undefined }),
+  async run(w, { id }) {
+    await w.transaction('book', ({ tx }) => record(tx, id), {
+      compensate: ({ tx }) => record(tx, `undo ${id}`, -1),
+    })
+    await w.step('confirm', () => undefined, { compensate: () => undefined })
+  },
 })
 
 const batch = workflow(work, database, {
   name: 'batch',
-  state: State,
+  input: State,
   id: ({ id }) => id,
-  steps: (steps) =>
-    steps
-      .fanOut('items', item, {
-        concurrency: 2,
-        items: ({ after }) => (after ? [] : [{ id: 'a' }, { id: 'b' }]),
-      })
-      .run('decline', ({ abort }) => abort('declined')),
+  async run(w) {
+    await w.fanOut('items', item, {
+      items: ({ after }) => (after ? [] : [{ id: 'a' }, { id: 'b' }]),
+    })
+    await w.fanOut('pings', ping, { items: [1, 2, 3, 4, 5, 6] })
+    await w.step('decline', () => w.abort('declined'))
+  },
 })
 
 const workService = service(work, database, {
-  jobs: [nap, send, index],
+  jobs: [nap, send, index, ping],
   workflows: [billing, item, batch],
   handlers: {
     nap: async ({ jobs, input }) => void (await jobs.enqueue(nap, input)),

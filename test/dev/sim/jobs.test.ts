@@ -48,7 +48,7 @@ test('jobs are crashed, paused and canceled, and the coverage shows where', asyn
   })
   const table = formatJobCoverage(jobs).join('\n')
   assert.match(table, /job work#nap .*\n.*\n.*\n +commit 1(?: +\d+×){4}\n +commit 2 .*×/)
-  assert.match(table, /job work:billing\/charge +0 of 3 cases/)
+  assert.match(table, /job work#send +0 of 4 cases/)
 })
 
 test('a TypeError in a job is a violation', async () => {

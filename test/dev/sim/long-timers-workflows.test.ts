@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, workflow, service, sql, system } from 'holdfast'
+import { command, contract, event, on, workflow, service, sql, system } from 'holdfast'
 import { explain, type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'
@@ -16,22 +16,23 @@ const shop = contract('shop', {
 })
 const database = sql({ migrations: new URL('./reminders/migrations/', import.meta.url) })
 
-const MARK_STUCK = `update hf.workflow set is_ready = false, owner = null, wake_at = null, stuck_reason = 'refused'`
+const MARK_STUCK = `update hf.job set status = 'parked', wake_at = null, error = 'refused'`
 
 function createShop(timeout: '20s' | '72h', onClose: (id: string) => void = () => {}) {
   const approval = workflow(shop, database, {
     name: 'approval',
-    state: Order,
+    input: Order,
     id: ({ id }) => id,
     timeout: '7d',
     retry: { maxDelay: '1h' },
-    steps: (steps) =>
-      steps
-        .waitFor('approval', shop.approved, { id: ({ id }) => id, timeout, onTimeout: () => ({}) })
-        .local('close', async ({ tx, state: { id } }) => {
-          onClose(id)
-          await tx.query(`insert into log (id, what) values ($1, 'closed')`, [id])
-        }),
+    events: { approved: on(shop.approved, ({ id }) => id) },
+    async run(w, { id }) {
+      await w.wait('approval', 'approved', { timeout })
+      await w.transaction('close', async ({ tx }) => {
+        onClose(id)
+        await tx.query(`insert into log (id, what) values ($1, 'closed')`, [id])
+      })
+    },
   })
   const shopService = service(shop, database, {
     workflows: [approval],

@@ -51,7 +51,7 @@ test('a retry after a lost response is served by the new shard', async () => {
       'a timer moves': async (context) =>
         hasLeftFirstShard(context, 'from hf.outbox where due_at > now()'),
       'a running workflow moves': async (context) =>
-        hasLeftFirstShard(context, `from hf.workflow where status = 'running'`),
+        hasLeftFirstShard(context, `from hf.job where run_id is not null and expires_at is null`),
     },
   })
 

@@ -77,9 +77,9 @@ test('every kind of handler logs with the span, service, operation and caller', 
     'leader: leader sweep in stock for stock',
     'prepare: shop/place in shop for client',
     'query: stock/count in stock for shop',
-    'workflow step: step ship/finish in shop for shop',
     'schedule: job @daily in stock for stock',
     'subscription: process shop.shipped in stock for shop',
+    'workflow step: step ship/finish in shop for shop',
   ])
 })
 
@@ -89,7 +89,12 @@ for (const [name, transport] of [
 ] as const) {
   test(`no parent is missing across retries, duplicates and batches over ${name}`, async () => {
     const faults = ['request-loss', 'response-loss', 'duplicate'] as const
-    const { spans } = await observe({ seeds: [2, 3], faults, workload: placeOrders, ...transport })
+    const { spans } = await observe({
+      seeds: [2, 3, 4, 5],
+      faults,
+      workload: placeOrders,
+      ...transport,
+    })
 
     assertComplete(spans)
     const retries = spans.filter(

@@ -3,13 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  explain,
-  type FaultKind,
-  type SimulateOptions,
-  simulate,
-  type WorkloadContext,
-} from 'holdfast-dev/sim'
+import { explain, type SimulateOptions, simulate, type WorkloadContext } from 'holdfast-dev/sim'
 import { foldPolling } from '../../../packages/dev/src/cli/sim/fold-polling.ts'
 import { parseReplayArgument } from '../../../packages/dev/src/cli/sim/replay.ts'
 import { formatWorkflowCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
@@ -19,35 +13,24 @@ import {
   type Bug,
   createCheckout,
   createPartnerContract,
+  listGaps,
   scenario,
   shop,
+  WORKFLOW_FAULTS,
 } from './checkout/system.ts'
-
-const WORKFLOW_FAULTS: readonly FaultKind[] = [
-  'workflow-refusal',
-  'workflow-response-loss',
-  'workflow-crash',
-  'workflow-cancel',
-  'workflow-late-call',
-]
 
 test('a correct workflow passes, and every case of each reached step is covered', async () => {
   const result = await simulate(createCheckout(), {
     ...scenario,
-    seeds: 16,
+    seeds: 20,
     faults: WORKFLOW_FAULTS,
   })
 
   assert.deepEqual(result.violations, [])
-  const gaps = result.workflows.flatMap(({ step, cases }) =>
-    cases
-      .filter(({ status }) => status !== 'covered' && status !== 'not-applicable')
-      .map((each) => `${step} ${each.case} ${each.status}`),
-  )
-  assert.deepEqual(gaps, ['audit crash-before not-reached', 'audit crash-after not-reached'])
+  assert.deepEqual(listGaps(result), [])
   const table = formatWorkflowCoverage(result.workflows).join('\n')
-  assert.match(table, /^workflow shop:checkout {2}31 of 33 cases covered/)
-  assert.match(table, /n\/a 2: the step is the pivot/)
+  assert.match(table, /^workflow shop:checkout {2}36 of 36 cases covered/)
+  assert.match(table, /n\/a \d: the step is the pivot/)
 })
 
 test('a correct workflow passes under all faults, on several instances, during a deploy', async () => {
@@ -80,7 +63,7 @@ const BUGS: readonly (readonly [Bug, RegExp])[] = [
     'compensation-throws',
     /shop:checkout\/points does not fail.*RangeError.*checkout\/system\.ts:\d+/s,
   ],
-  ['refund-keyed-by-customer', /is stuck\. The compensation of step 'charge'.*KEY_MISMATCH/s],
+  ['refund-keyed-by-customer', /is stuck\. Step 'charge'.*KEY_MISMATCH/s],
   [
     'refusal-after-pivot',
     /is stuck\. Step 'notify'.*allow\.neverRefused.*business error unsubscribed/s,
@@ -117,10 +100,10 @@ test('a step in allow.neverRefused is not refused, and the coverage says why', a
   })
 
   assert.deepEqual(result.violations, [])
-  assert.match(result.workflows[4]?.cases[0]?.reason ?? '', /neverRefused/)
+  assert.match(result.workflows[0]?.steps[4]?.cases[0]?.reason ?? '', /neverRefused/)
   await assert.rejects(
-    simulate(createCheckout(), { ...options, allow: { neverRefused: ['shop:checkout/notfy'] } }),
-    /unknown workflow call 'shop:checkout\/notfy'/,
+    simulate(createCheckout(), { ...options, allow: { neverRefused: ['shop:chekout/notify'] } }),
+    /'shop:chekout\/notify' of an unknown workflow/,
   )
 })
 
@@ -136,7 +119,7 @@ test('a refused key stays refused when it is retried, and a key that was sent is
   assert.equal(trace.filter((line) => line.endsWith(' forced')).length, 2)
   assert.ok(trace.some((line) => line.includes('with due as')))
   const folded = foldPolling(trace).join('\n')
-  assert.doesNotMatch(folded, /with due as|with recursive keys/)
+  assert.doesNotMatch(folded, /with due as/)
   assert.match(folded, /change=step-compensated step=reserve/)
 
   const sent = await runOnce({
@@ -156,15 +139,3 @@ async function runOnce(options: SimulateOptions) {
 async function placeOne(w: WorkloadContext): Promise<void> {
   await w.client(shop).place({ orderId: 'o0', amount: 5 })
 }
-
-test('a printed trace hides the purge of expired workflows', async () => {
-  const { trace = [] } = await runOnce({
-    plan: [],
-    skipIdleTime: false,
-    workload: async (w) => w.sleep('11m'),
-    finally: {},
-  })
-
-  assert.match(trace.join('\n'), /with expired as/)
-  assert.doesNotMatch(foldPolling(trace).join('\n'), /with expired as/)
-})

@@ -60,15 +60,15 @@ const INSERT = 'insert into log (line) values ($1)'
 
 const stay = workflow(lodging, database, {
   name: 'stay',
-  state: Booking,
+  input: Booking,
   id: ({ id }) => id,
   timeout: '30d',
-  steps: (steps) =>
-    steps
-      .pivot('charge', toBank.charge, { input: ({ state }) => state })
-      .local('paid', async ({ tx, id }) => void (await tx.query(INSERT, [`paid ${id}`])))
-      .sleep('wait', '3d')
-      .local('end', async ({ tx, id }) => void (await tx.query(INSERT, [`ended ${id}`]))),
+  async run(w, booking) {
+    await w.call('charge', toBank.charge, booking, { pivot: true })
+    await w.transaction('paid', async ({ tx }) => void (await tx.query(INSERT, [`paid ${w.id}`])))
+    await w.sleep('wait', '3d')
+    await w.transaction('end', async ({ tx }) => void (await tx.query(INSERT, [`ended ${w.id}`])))
+  },
 })
 
 const lodgingService = service(lodging, database, {

@@ -14,13 +14,14 @@ export const hosting = contract('hosting', { setUp: command({ input: State }) })
 export function declareHosting(onEffect: (effect: string) => void) {
   const setUp = workflow(hosting, database, {
     name: 'setUp',
-    state: State,
+    input: State,
     id: ({ id }) => id,
     timeout: '10s',
-    steps: (steps) =>
-      steps.run('create', () => sleep(90_000).then(() => onEffect('created')), {
+    async run(w) {
+      await w.step('create', () => sleep(90_000).then(() => onEffect('created')), {
         compensate: () => onEffect('deleted'),
-      }),
+      })
+    },
   })
   const hostingService = service(hosting, database, {
     workflows: [setUp],

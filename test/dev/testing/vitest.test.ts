@@ -17,5 +17,5 @@ test('the test kit works under Vitest', async () => {
     assert.fail(`${String(error)}\n${Reflect.get(Object(error), 'stdout')}`),
   )
 
-  assert.match(stdout, /Tests +4 passed \(4\)/)
+  assert.match(stdout, /Tests +5 passed \(5\)/)
 })

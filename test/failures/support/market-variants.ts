@@ -2,7 +2,6 @@
  * The market example with two flawed checkouts. The other services are the real ones.
  */
 import { edge, workflow, type Service, service, type System, system, withPrepare } from 'holdfast'
-import { z } from 'zod'
 import { inventory } from '../../../examples/market/inventory/contract.ts'
 import { inventoryService } from '../../../examples/market/inventory/service.ts'
 import { ledgerService } from '../../../examples/market/ledger/service.ts'
@@ -58,18 +57,14 @@ const holds = edge(inventory, { only: ['reserve', 'release'], deadline: '2s' })
 
 const withoutConfirm = workflow(orders, database, {
   name: 'checkout',
-  state: Order.extend({ chargeId: z.string().default('') }),
+  input: Order,
   id: (order) => order.orderId,
   retry: { maxDelay: '10s' },
-  steps: (steps) =>
-    steps
-      .call('reserve', holds.reserve, { input: ({ state }) => state, compensate: holds.release })
-      .call('authorize', card.authorize, {
-        input: ({ state }) => state,
-        save: ({ output }) => output,
-        compensate: card.void,
-      })
-      .pivot('capture', card.capture, { input: ({ state }) => state }),
+  async run(w, order) {
+    await w.call('reserve', holds.reserve, order, { compensate: holds.release })
+    const { chargeId } = await w.call('authorize', card.authorize, order, { compensate: card.void })
+    await w.call('capture', card.capture, { ...order, chargeId }, { pivot: true })
+  },
 })
 
 /** A workflow that takes the money without checking that its reservation still exists. */

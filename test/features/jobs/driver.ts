@@ -60,8 +60,11 @@ function declareJob(name: string, work: Work, onDuplicate: Mode) {
 /** Returns the driver for jobs with this `onDuplicate`. */
 export function jobDriver(mode: Mode = 'ignore'): Driver {
   return {
+    name: 'jobs',
     table: 'job',
     overrideTarget: 'media#main',
+    hasJobFeatures: true,
+    columnsSql: 'status, failures, error',
     declare: (work) =>
       service(media, database, {
         handlers: {},

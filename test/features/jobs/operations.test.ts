@@ -1,19 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, HoldfastError, job, query, workflow, service, sql, system } from 'holdfast'
+import { contract, edge, HoldfastError, job, query, service, sql, system } from 'holdfast'
 import { FEATURES } from 'holdfast/internal'
 import { buildMap, diffMaps } from 'holdfast-dev/map'
 import { jobsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { backgroundJson } from '../../../packages/dev/src/map/render/background-json.ts'
-import { renderWorkflowText } from '../../../packages/dev/src/map/render/background-text.ts'
 import { readAudit } from '../../../packages/holdfast/src/db/index.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/admin.ts'
 import { measureQueues } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { createRecorder, readGauges } from '../../../packages/holdfast/src/host/metrics/index.ts'
 import { engines } from '../../support/databases.ts'
 import { runOnHost } from '../../support/operations.ts'
-import { defaults as common } from '../workflows/rig.ts'
 import { database, defaults, eventually, JobRig, media } from './rig.ts'
 
 const encode = job(media, database, { ...defaults, run: ({ fail }) => fail('no codec') })
@@ -224,19 +222,11 @@ for (const engine of engines) {
   })
 }
 
-test('the map shows jobs, the edges that they may use, and the steps that start them', () => {
+test('the map shows jobs and the edges that they may use', () => {
   const files = contract('files', { get: query({ input: z.object({}), output: z.object({}) }) })
-  const flow = workflow(media, database, {
-    ...common,
-    repeatWhile: () => true,
-    steps: (steps) =>
-      steps
-        .run('send', () => {}, { compensate() {} })
-        .child('convert', encode, { input: () => '' }),
-  })
   const uses = [edge(files, { preset: 'background', only: 'all' })]
   const services = [
-    service(media, database, { handlers: {}, jobs: [encode], workflows: [flow], uses }),
+    service(media, database, { handlers: {}, jobs: [encode], uses }),
     service(files, sql({ migrations: new URL('./files/', import.meta.url) }), {
       handlers: { get: () => ({}) },
     }),
@@ -249,10 +239,6 @@ test('the map shows jobs, the edges that they may use, and the steps that start 
     [['media#encode', ['media>files.get']]],
   )
   assert.ok(findings.every(({ code }) => code !== 'unreachable-edge'))
-  assert.match(
-    graph.workflows.flatMap((each) => renderWorkflowText(each)).join('\n'),
-    /repeats.*function, as a job.*compensate: function.*child job encode$/s,
-  )
 })
 
 test('the map and its diff show listed delays, a breaker and onFailed', () => {

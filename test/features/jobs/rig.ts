@@ -15,7 +15,6 @@ import {
   system,
   type TransactionContext,
 } from 'holdfast'
-import { getWorkflow } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, jobsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
@@ -168,17 +167,4 @@ export function entries(
   inputOf: (index: number) => string = String,
 ): { input: string }[] {
   return Array.from({ length: count }, (_, index) => ({ input: inputOf(index) }))
-}
-
-/** Waits until a workflow has a status, or is `stuck`. */
-export async function until<State>(
-  rig: JobRig,
-  wanted: Workflow<never, State>,
-  id: string,
-  status: string,
-) {
-  return eventually(async () => {
-    const found = await getWorkflow(rig.db, wanted, id)
-    return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
-  })
 }

@@ -6,7 +6,7 @@ import { describe, test } from 'node:test'
 import { z } from 'zod'
 import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost, workflowsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import {
   command,
   compensation,
@@ -20,11 +20,6 @@ import {
   system,
 } from '../../../packages/holdfast/src/model/index.ts'
 import { header } from '../../../packages/holdfast/src/rpc/index.ts'
-import {
-  getWorkflow,
-  startWorkflow,
-} from '../../../packages/holdfast/src/features/workflows/index.ts'
-import { newTrace, runInContext } from '../../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -44,7 +39,7 @@ interface Variant {
   readonly hasPrincipal?: boolean
   readonly key?: (input: { readonly cents: number }) => string
   readonly isPivot?: boolean
-  /** The workflow waits after its call until a release sets this. */
+  /** The run waits after its call until a release sets this. */
   readonly aborts?: boolean
 }
 
@@ -68,18 +63,26 @@ function release({ hasNoMemo, hasPrincipal, key, isPivot, aborts }: Variant): Re
       ? (contract('wallet', operations, { principal }) as unknown as typeof plain)
       : plain
   const funds = edge(wallet, { only: 'all', deadline: '20s', ops: { hold: { breaker: false } } })
-  const call = { input: () => ({ cents: 500, memo: 'gift' }) }
+  const call = { cents: 500, memo: 'gift' }
   const buy = workflow(shop, database, {
     ...defaults,
-    steps: (steps) =>
-      isPivot === true
-        ? steps.pivot('hold', funds.hold, call)
-        : steps
-            .call('hold', funds.hold, { ...call, compensate: funds.unhold })
-            .local('check', async ({ abort }) => {
-              if (aborts === true) return abort('fraud')
-              throw new Error('not decided yet')
-            }),
+    async run(w) {
+      await w.call(
+        'hold',
+        funds.hold,
+        call,
+        isPivot === true ? { pivot: true } : { compensate: funds.unhold },
+      )
+      if (isPivot === true) return
+      await w.transaction(
+        'check',
+        () => {
+          if (aborts === true) w.abort('fraud')
+          throw new Error('not decided yet')
+        },
+        { retry: { maxAttempts: 10_000, maxDelay: '10ms' } },
+      )
+    },
   })
   const callee = service(wallet, database, {
     handlers: { hold: ({ tx }) => log(tx, 'hold'), unhold: ({ tx }) => log(tx, 'unhold') },
@@ -148,28 +151,26 @@ class Deployment implements AsyncDisposable {
     }
   }
 
-  /** Starts the workflow for a user, and waits until its call has taken effect. */
+  /** Starts a run for a user, and waits until its call has taken effect. */
   async start(): Promise<void> {
     const buy = this.#buy
     assert.ok(buy)
-    const user = { id: 'ann', tenant: 'acme' }
-    await this.#asUser(user, () => startWorkflow(this.#shop, buy, { id: '1' }))
+    await this.#workflows.start(buy, { id: '1' })
     await eventually(async () => (await this.lines()).length > 0)
   }
 
-  /** Waits until the workflow has recorded the success of its call. */
+  /** Waits until the run has recorded the success of its call. */
   async untilHeld(): Promise<void> {
-    const text = `select from hf.workflow where progress->'steps' @> '[{"path":"hold","status":"done"}]'`
+    const text = `select from hf.job where checkpoint->'steps'->>0 = 'check'`
     await eventually(async () => (await this.#shop.query(text)).rowCount === 1)
   }
 
-  /** Waits until the workflow has finished or needs an operator. */
+  /** Waits until the run has finished or needs an operator. */
   async ending(): Promise<WorkflowSnapshot<unknown>> {
     const buy = this.#buy
     assert.ok(buy)
     return eventually(async () => {
-      const user = { id: 'ann', tenant: 'acme' }
-      const found = await this.#asUser(user, () => getWorkflow(this.#shop, buy, '1'))
+      const found = await this.#workflows.get(buy, '1')
       const hasEnded = found?.status === 'completed' || found?.status === 'compensated'
       return (hasEnded || found?.stuckReason?.includes('needs an operator') === true) && found
     })
@@ -201,9 +202,8 @@ class Deployment implements AsyncDisposable {
     return openDatabase(this.#pools[1], this.#world)
   }
 
-  #asUser<T>(user: z.infer<typeof principal>, work: () => T): T {
-    const trace = newTrace(nodeRandom)
-    return runInContext({ trace, deadline: undefined, principal: user, operation: 'test' }, work)
+  get #workflows(): ReturnType<typeof workflowsIn> {
+    return workflowsIn(this.#shop, { principal: { id: 'ann', tenant: 'acme' } })
   }
 
   async #stop(): Promise<void> {
@@ -248,7 +248,7 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
       })
     }
 
-    test('a workflow is stuck if the compensation of a successful call undoes nothing', async () => {
+    test('a run is stuck if the compensation of a successful call undoes nothing', async () => {
       await using deployment = await Deployment.open(engine, { key: byCents })
       await deployment.start()
       await deployment.untilHeld()

@@ -1,85 +1,81 @@
 /**
- * Tests that an illegal workflow is rejected when it is declared, for code that is not type-checked and
- * for the rules that types cannot express.
+ * Tests that an illegal workflow is rejected when it is declared, and that an illegal step parks its run before it has
+ * an effect. Both are for code that is not type-checked, and for the rules that types cannot express.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  edge,
-  workflow,
-  service,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { StepBuilder } from '../../../packages/holdfast/src/model/workflows/workflow-builder.ts'
-import { database, defaults, hotel, rooms, trips } from './rig.ts'
+import { command, contract, edge, service } from '../../../packages/holdfast/src/model/index.ts'
+import { begin, declare } from './planner-rig.ts'
+import { database, rooms, trips } from './rig.ts'
 
-const mail = edge(
-  contract('mail', {
-    send: command({ input: z.object({}) }),
-    queue: command({ input: z.object({}), idempotencyKey: 'from-caller', retention: '24h' }),
-  }),
-  { only: 'all', deadline: '1s' },
-)
-const input = () => ({})
-const nothing = (): void => {}
-const one = (steps: StepBuilder) => steps.local('a', nothing)
-const afterPivot = (steps: StepBuilder) => steps.localPivot('pivot', nothing)
+const mail = edge(contract('mail', { send: command({ input: z.object({}) }) }), {
+  only: 'all',
+  deadline: '1s',
+})
+const item = { item: 'a' }
+const nothing = async (): Promise<void> => {}
 
-function declare(steps: (builder: StepBuilder) => unknown, options: object = {}) {
-  return workflow(trips, database, { ...defaults, ...options, steps: steps as never })
-}
-
-const CASES: readonly (readonly [RegExp, (steps: StepBuilder) => unknown, object?])[] = [
-  [/needs an idempotencyKey/, (s) => s.pivot('a', mail.send, { input })],
-  [/make this step the pivot/, (s) => s.call('a', rooms.reserve, { input })],
-  [
-    /is not declared as compensation/,
-    (s) => s.call('a', rooms.charge, { input, compensate: rooms.release }),
-  ],
-  [/never compensated/, (s) => afterPivot(s).local('a', nothing, { compensate: nothing })],
-  [/at most one pivot/, (s) => afterPivot(s).localPivot('b', nothing)],
-  [
-    /needs `onTimeout`/,
-    (s) => afterPivot(s).waitFor('a', hotel.approved, { id: input, timeout: '1h' }),
-  ],
-  [/a wait needs a `timeout`/, (s) => s.waitFor('a', hotel.approved, { id: input })],
-  [/must retain its idempotency keys for longer/, (s) => s.pivot('a', mail.queue, { input })],
-  [/can outlast the workflow's timeout/, (s) => s.sleep('a', '25h')],
-  [/sleeps together outlast/, (s) => s.sleep('a', '13h').sleep('b', '13h')],
-  [
-    /maxAttempts does not apply after the pivot/,
-    (s) => afterPivot(s).local('a', nothing, { retry: { maxAttempts: 3 } }),
-  ],
-  [/two steps are named 'a'/, (s) => one(one(s))],
-  [/must match/, (s) => s.local('a[0]', nothing)],
-  [/but can run 0/, nothing],
-  [/but can run 1001/, (s) => s.each('loop', { items: input, max: 1_001 }, one)],
-  [/the builder that their function receives/, (s) => s.group('g', {}, () => one(s))],
-  [/maxPerKey needs concurrency.key/, one, { concurrency: { maxPerKey: 1 } }],
-  [/maxAttempts must be a positive integer/, one, { retry: { maxAttempts: 0 } }],
-  [/within/, one, { within: '1h' }],
-  [/id must be a function/, one, { id: 'tripId' }],
-  [/onCompensated must be a function/, one, { onCompensated: {} }],
-  [/concurrency.key must be a function/, one, { concurrency: { key: 'tenantId' } }],
-  [/state must be a schema/, one, { state: { id: z.string() } }],
-]
-
-for (const [message, steps, options] of CASES) {
+for (const [message, options] of [
+  [/maxAttempts must be/, { retry: { maxAttempts: 0 } }],
+  [/within/, { within: '1h' }],
+  [/id must be a function/, { id: 'tripId' }],
+  [/onCompensated must be a function/, { onCompensated: {} }],
+  [/key must be a function/, { key: 'tenantId' }],
+  [/input must be a schema/, { input: { id: z.string() } }],
+  [/output must be a schema/, { output: {} }],
+  [/events.paid must be a schema/, { events: { paid: {} } }],
+  [/upcast/, { version: 2, upcast: { 5: nothing } }],
+] as const) {
   test(`an illegal workflow is rejected: ${message.source}`, () => {
-    assert.throws(() => declare(steps, options), { code: 'HF_DECLARATION_INVALID', message })
+    assert.throws(() => declare(nothing, options), { code: 'HF_DECLARATION_INVALID', message })
   })
 }
 
-test("a service must declare its workflows' edges, and each workflow name once", () => {
-  const booking = declare((steps) => steps.pivot('a', rooms.charge, { input }))
-  const options = { workflows: [booking, booking], handlers: { run: nothing } }
+test('a service must declare each workflow name once', () => {
+  const options = { workflows: [declare(nothing), declare(nothing)], handlers: { run: nothing } }
 
-  assert.throws(() => service(trips, database, options), /not in `uses`.*two workflows are named/)
+  assert.throws(() => service(trips, database, options), /two workflows are named/)
 })
 
-test('sleeps that may be skipped, or that follow the pivot, can together outlast the timeout', () => {
-  declare((s) => s.sleep('a', '13h').sleep('b', '13h', { if: () => false }))
-  declare((s) => afterPivot(s.sleep('a', '13h')).sleep('b', '13h'))
+/** The steps without their types. */
+type Untyped = Record<
+  'call' | 'step' | 'transaction' | 'wait' | 'sleep',
+  (...all: unknown[]) => Promise<unknown>
+>
+
+const STEPS: readonly (readonly [RegExp, (w: Untyped) => Promise<unknown>])[] = [
+  [/not in the service's `uses`/, (w) => w.call('a', mail.send, {}, { pivot: true })],
+  [/needs `compensate` or `pivot: true`/, (w) => w.call('a', rooms.reserve, item)],
+  [
+    /must be the declared compensation/,
+    (w) => w.call('a', rooms.charge, item, { compensate: rooms.release }),
+  ],
+  [/Step 'a': its input/, (w) => w.call('a', rooms.charge, { item: 1 }, { pivot: true })],
+  [/a pivot is never undone/, (w) => w.step('a', nothing, { pivot: true, compensate: nothing })],
+  [/must be a function/, (w) => w.step('a', {})],
+  [/within/, (w) => w.step('a', nothing, { within: '1h' })],
+  [/its name/, (w) => w.step('', nothing)],
+  [/at most 60 seconds/, (w) => w.transaction('a', nothing, { timeout: '61s' })],
+  [/a wait needs a `timeout`/, (w) => w.wait('a', 'approved')],
+  [/'paid' is not in the workflow's `events`/, (w) => w.wait('a', 'paid', { timeout: '1h' })],
+  [/Step 'a': .*366/, (w) => w.sleep('a', '400d')],
+  [/'a' is used twice/, (w) => Promise.all([w.step('a', nothing), w.step('a', nothing)])],
+]
+
+for (const [message, steps] of STEPS) {
+  test(`an illegal step parks the run, even if its error is caught: ${message.source}`, async () => {
+    const run = await begin((w) => (async () => steps(w as unknown as Untyped))().catch(nothing))
+
+    assert.deepEqual(run.actions, [])
+    assert.match(run.parkedReason, message)
+  })
+}
+
+test('a cycle with more than 1,000 steps parks the run', async () => {
+  const run = await begin(async (w) => {
+    for (let n = 0; n <= 1_000; n += 1) await w.sleep(`s:${n}`, new Date(0))
+  })
+
+  assert.match(run.parkedReason, /Step 's:1000' exceeds the limit of 1000 steps/)
 })

@@ -1,9 +1,8 @@
 /**
- * Tests that a deferred statement fails a local step as an awaited one does, although it is sent with COMMIT.
+ * Tests that a deferred statement fails a transaction as an awaited one does, although it is sent with COMMIT.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { showWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import {
   type HandlerExecutor,
   type Workflow,
@@ -31,10 +30,10 @@ async function assertFails(
   for (const id of ['awaited', 'deferred']) {
     await rig.start(trip, { id })
     const failures = await eventually(async () => {
-      const { progress, status } = await showWorkflow(rig.trips, 'trip', id)
-      const found = progress?.steps[0]?.failures
-      if (status === 'compensated') return progress?.failure?.message
-      return (found?.count ?? 0) >= 2 && found?.error
+      const { entries, status, failure } = await rig.show(id)
+      const found = entries[0]?.setback
+      if (status === 'compensated') return failure?.message
+      return (found?.failures ?? 0) >= 2 && found?.error
     })
     assert.match(failures, error)
   }
@@ -43,16 +42,16 @@ async function assertFails(
 
 for (const engine of engines) {
   describe(engine.name, () => {
-    test('it uses up the attempts of a step, even if the step aborts the workflow', async () => {
+    test('it uses up the attempts of a step, even if the step aborts the run', async () => {
       for (const isAborting of [false, true]) {
         const trip = workflow(trips, database, {
           ...defaults,
-          steps: (steps) =>
-            steps.local(
+          run: (w, { id }) =>
+            w.transaction(
               'a',
-              async ({ tx, id, abort }) => {
+              async ({ tx }) => {
                 await send(tx, id, FAILING)
-                return isAborting ? abort('no') : undefined
+                return isAborting ? w.abort('no') : undefined
               },
               { retry },
             ),
@@ -64,10 +63,10 @@ for (const engine of engines) {
     test('it is a failed attempt of a compensation', async () => {
       const trip = workflow(trips, database, {
         ...defaults,
-        steps: (steps) =>
-          steps
-            .local('a', () => {}, { compensate: ({ tx, id }) => send(tx, id, FAILING) })
-            .local('b', ({ abort }) => abort('no')),
+        async run(w, { id }) {
+          await w.transaction('a', () => {}, { compensate: ({ tx }) => send(tx, id, FAILING) })
+          w.abort('no')
+        },
       })
       await assertFails(engine, trip, /^HF_DB_STATEMENT_FAILED/)
     })
@@ -78,8 +77,8 @@ if (engines.includes(postgres)) {
   test("a slow one counts as the step's timeout", async () => {
     const trip = workflow(trips, database, {
       ...defaults,
-      steps: (steps) =>
-        steps.local('a', ({ tx, id }) => send(tx, id, 'select pg_sleep(5)'), {
+      run: (w, { id }) =>
+        w.transaction('a', ({ tx }) => send(tx, id, 'select pg_sleep(5)'), {
           retry,
           timeout: '300ms',
         }),

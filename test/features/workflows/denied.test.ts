@@ -7,20 +7,20 @@ import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { problemReply } from '../../../packages/holdfast/src/rpc/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, rooms, WorkflowRig, trips } from './rig.ts'
+import { database, defaults, eventually, rooms, WorkflowRig, trips } from './rig.ts'
 
 const trip = workflow(trips, database, {
   ...defaults,
-  steps: (steps) => steps.pivot('charge', rooms.charge, { input: ({ id }) => ({ item: id }) }),
+  run: (w, { id }) => w.call('charge', rooms.charge, { item: id }, { pivot: true }),
 })
 
-test('a denied step is stuck after its first attempt, and is retried until it is allowed', async () => {
+test('a denied step is reported after its first attempt, and is retried until it is allowed', async () => {
   await using rig = await WorkflowRig.open(postgres, trip)
   const denial = problemReply(new HoldfastError('HF_CALLER_DENIED', { detail: 'no edge' }))
   rig.intercept = async () => denial
 
   await rig.start(trip, { id: 't1' })
-  await rig.until(trip, 't1', ({ stuckReason }) => stuckReason !== undefined)
+  const error = await eventually(async () => (await rig.show('t1')).error ?? undefined)
   rig.intercept = (_operation, send) => send()
 
   const { status, stuckReason } = await rig.until(trip, 't1')
@@ -28,6 +28,5 @@ test('a denied step is stuck after its first attempt, and is retried until it is
     [status, stuckReason, await rig.lines('hotel')],
     ['completed', undefined, ['charge t1']],
   )
-  const first = rig.telemetry.find((each) => each.type === 'workflow' && each.change === 'stuck')
-  assert.match(JSON.stringify(first), /failed once and is being retried: HF_CALLER_DENIED/)
+  assert.match(error, /Step 'charge': HF_CALLER_DENIED/)
 })

@@ -1,5 +1,5 @@
 /**
- * Tests how handlers and other code start, read, await and cancel workflows.
+ * Tests how handlers and other code start, read, await and cancel runs.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -8,37 +8,36 @@ import { Kysely, sql as raw } from 'kysely'
 import { z } from 'zod'
 import { kysely } from '../../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
 import { workflow, type SqlExecutor } from '../../../packages/holdfast/src/model/index.ts'
-import {
-  getWorkflow,
-  listWorkflows,
-  startWorkflow,
-} from '../../../packages/holdfast/src/features/workflows/index.ts'
+import { workflowsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import { postgres } from '../../support/databases.ts'
 import { openSqlLibraries } from '../../support/sql-libraries.ts'
-import { database, defaults, hotel, log, WorkflowRig, trips } from './rig.ts'
+import { database, decisions, defaults, log, WorkflowRig, trips } from './rig.ts'
 
 const migrations = new URL('./', import.meta.url)
 
 const simple = workflow(trips, database, {
   ...defaults,
-  state: defaults.state.extend({ token: z.string().default(() => randomUUID()) }),
-  steps: (steps) => steps.localPivot('work', ({ tx, id }) => log(tx, id)),
+  input: defaults.input.extend({ token: z.string().default(() => randomUUID()) }),
+  run: (w, { id }) => w.transaction('work', ({ tx }) => log(tx, id), { pivot: true }),
 })
 
 const review = workflow(trips, database, {
   ...defaults,
   name: 'review',
-  steps: (steps) => steps.waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+  events: decisions,
+  run: async (w) => (await w.wait('w', 'approved', { timeout: '1h' }))?.type,
 })
 
 const open = () => WorkflowRig.open(postgres, simple, review)
 const storedIds = async (rig: WorkflowRig) =>
-  (await listWorkflows(rig.trips, { limit: 100 })).map(({ id }) => id)
+  (await rig.trips.query<{ id: string }>('select run_id as id from hf.job')).rows.map(
+    ({ id }) => id,
+  )
 
 const restrict = (tx: SqlExecutor) => tx.query('set local role pg_read_all_settings')
 
 describe('workflows in handlers', { concurrency: 4 }, () => {
-  test('C1: a handler that throws or returns a business error starts no workflow', async () => {
+  test('C1: a handler that throws or returns a business error starts no run', async () => {
     await using rig = await open()
     const thrown = await rig.handle({
       run: async ({ workflows }) => {
@@ -70,19 +69,19 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.deepEqual([await storedIds(rig), invalid], [['t1'], 500])
   })
 
-  test('concurrent starts of one ID run the workflow once, and another state conflicts', async () => {
+  test('concurrent starts of one ID start one run, and another input conflicts', async () => {
     await using rig = await open()
     await Promise.all([1, 2, 3, 4].map(() => rig.start(simple, { id: 't1' })))
     await rig.until(simple, 't1')
 
-    assert.deepEqual(await startWorkflow(rig.trips, simple, { id: 't1' }), {
+    assert.deepEqual(await workflowsIn(rig.trips).start(simple, { id: 't1' }), {
       id: 't1',
       isNew: false,
     })
     await assert.rejects(rig.insert(simple, { id: 't1', n: 1 }), { code: 'HF_WORKFLOW_CONFLICT' })
     assert.deepEqual([await rig.lines('trips'), rig.count('started')], [['t1'], 1])
-    for (const state of [{ id: 'x'.repeat(256) }, { id: 'a\0' }, { id: 1 as never }])
-      await assert.rejects(rig.insert(simple, state), { code: 'HF_WORKFLOW_INVALID' })
+    for (const input of [{ id: 'x'.repeat(256) }, { id: 'a\0' }, { id: 1 as never }])
+      await assert.rejects(rig.insert(simple, input), { code: 'HF_WORKFLOW_INVALID' })
   })
 
   test('a workflow that the service does not declare cannot be started', async () => {
@@ -95,7 +94,7 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.deepEqual(await storedIds(rig), [])
   })
 
-  test('wait returns the finished workflow, the running one after its timeout, or nothing', async () => {
+  test('wait returns the finished run, the running one after its timeout, or nothing', async () => {
     await using rig = await open()
     await rig.start(review, { id: 't1' })
     const seen: unknown[] = []
@@ -109,10 +108,10 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
         ])
         seen.push(found?.status)
       },
-      run: async ({ workflows }) => seen.push((await workflows.get(review, 't1'))?.state),
+      run: async ({ workflows }) => seen.push((await workflows.get(review, 't1'))?.result),
     })
 
-    assert.deepEqual(seen, [undefined, 'running', 'completed', { id: 't1', n: 0 }])
+    assert.deepEqual(seen, [undefined, 'running', 'completed', 'approved'])
   })
 
   test('a cancellation commits with its handler, and says if it is too late', async () => {
@@ -130,17 +129,17 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.equal(await rig.cancel(simple, 'unknown'), 'not-found')
   })
 
-  test('a local step that aborts or throws leaves no writes, and starts no workflow', async () => {
+  test('a transaction that aborts or throws leaves no writes, and starts no run', async () => {
     let attempts = 0
     const aborting = workflow(trips, database, {
       ...defaults,
       name: 'aborting',
-      steps: (steps) =>
-        steps.local('check', async ({ tx, workflows, abort }) => {
+      run: (w) =>
+        w.transaction('check', async ({ tx, workflows }) => {
           await log(tx, 'checked')
           await workflows.start(simple, { id: 'child' })
           if ((attempts += 1) === 1) throw new Error('a bug')
-          return abort('overLimit')
+          return w.abort('overLimit')
         }),
     })
     await using rig = await WorkflowRig.open(postgres, simple, aborting)
@@ -150,11 +149,11 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.deepEqual([await rig.lines('trips'), await storedIds(rig), attempts], [[], ['t1'], 2])
   })
 
-  test('handlers and local steps work after SET LOCAL ROLE', async () => {
+  test('handlers and transactions work after SET LOCAL ROLE', async () => {
     const restricted = workflow(trips, database, {
       ...defaults,
       name: 'restricted',
-      steps: (steps) => steps.local('work', async ({ tx }) => void (await restrict(tx))),
+      run: (w) => w.transaction('work', async ({ tx }) => void (await restrict(tx))),
     })
     await using rig = await WorkflowRig.open(postgres, restricted, review)
     await rig.handle({
@@ -172,12 +171,12 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.equal((await rig.until(review, 't1')).status, 'compensated')
   })
 
-  test('with serializable isolation and Kysely, each workflow commits its step once', async () => {
+  test('with serializable isolation and Kysely, each run commits its step once', async () => {
     const db = kysely<unknown>({ migrations, isolation: 'serializable' })
     const counting = workflow(trips, db, {
       ...defaults,
-      steps: (steps) =>
-        steps.local('count', async ({ tx }) => {
+      run: (w) =>
+        w.transaction('count', async ({ tx }) => {
           assert.ok(tx instanceof Kysely)
           await raw`insert into log (line) select count(*) from log`.execute(tx)
         }),
@@ -192,22 +191,22 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     assert.deepEqual((await rig.lines('trips')).toSorted(), ['0', '1', '2', '3', '4', '5'])
   })
 
-  test('startWorkflow and getWorkflow work in the transactions of every SQL library', async () => {
+  test('workflowsIn works in the transactions of every SQL library', async () => {
     await using rig = await open()
     for (const library of await openSqlLibraries(rig.url ?? '')) {
-      const state = { id: library.name }
+      const input = { id: library.name }
       try {
         const rolledBack = library.transaction(async (tx) => {
-          await startWorkflow(tx, simple, { ...state, n: 1 })
+          await workflowsIn(tx).start(simple, { ...input, n: 1 })
           throw new Error('roll back')
         })
         await assert.rejects(rolledBack, /roll back/)
         for (const isNew of [true, false]) {
-          const started = await library.transaction((tx) => startWorkflow(tx, simple, state))
+          const started = await library.transaction((tx) => workflowsIn(tx).start(simple, input))
           assert.equal(started.isNew, isNew, library.name)
         }
-        const found = await library.transaction((tx) => getWorkflow(tx, simple, state.id))
-        assert.equal(found?.state.id, library.name)
+        const found = await library.transaction((tx) => workflowsIn(tx).get(simple, input.id))
+        assert.equal(found?.id, library.name)
       } finally {
         await library.close()
       }

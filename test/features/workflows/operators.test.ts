@@ -5,41 +5,31 @@ import assert from 'node:assert/strict'
 import { userInfo } from 'node:os'
 import { describe, test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
-import { formatDetails } from '../../../packages/holdfast/src/cli/workflows/format-workflow.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { formatDetails } from '../../../packages/holdfast/src/cli/workflows/format-workflow.ts'
 import {
-  retryWorkflow,
-  setWorkflowPaused,
-  showWorkflow,
-} from '../../../packages/holdfast/src/features/workflows/index.ts'
+  type Assumption,
+  retryRun,
+  showRun,
+} from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import { on, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { runCli } from '../../support/command-line.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, hotel, rooms, WorkflowRig, trips } from './rig.ts'
-
-const input = ({ id }: { readonly id: string }) => ({ item: id })
-const operator = { actor: 'ann' }
-const target = { name: 'trip', id: 't1' }
+import { database, defaults, eventually, hotel, rooms, trips, WorkflowRig } from './rig.ts'
 
 /** A step that cannot be compensated needs an operator after its first failure. */
-function declare(confirmed: () => string = () => 'trip') {
-  return workflow(trips, database, {
-    ...defaults,
-    retry: { maxDuration: '1ms' },
-    steps: (steps) =>
-      steps
-        .call('reserve', rooms.reserve, { input, compensate: rooms.release })
-        .waitFor('review', hotel.approved, {
-          if: ({ state }) => state.n > 0,
-          id: (event) => event.tripId,
-          timeout: '1h',
-        })
-        .pivot('charge', rooms.charge, { input: ({ state }) => ({ item: state.note ?? state.id }) })
-        .call('confirm', rooms.confirm, { input: () => ({ item: confirmed() }) }),
-  })
-}
+const options = { ...defaults, retry: { maxDuration: '1ms' } } as const
 
-const booking = declare()
+const booking = workflow(trips, database, {
+  ...options,
+  events: { approved: on(hotel.approved, ({ tripId }) => tripId) },
+  async run(w, { id, n, note = id }) {
+    await w.call('reserve', rooms.reserve, { item: id }, { compensate: rooms.release })
+    if (n > 0) await w.wait('review', 'approved', { timeout: '1h' })
+    const { receipt } = await w.call('charge', rooms.charge, { item: note }, { pivot: true })
+    await w.call('confirm', rooms.confirm, { item: receipt }, { compensate: false })
+  },
+})
 
 function loseRequests(rig: WorkflowRig, lost: string): void {
   rig.intercept = (operation, send) =>
@@ -48,13 +38,19 @@ function loseRequests(rig: WorkflowRig, lost: string): void {
       : send()
 }
 
-async function untilStuck(rig: WorkflowRig, id: string): Promise<void> {
-  await rig.until(booking, id, ({ stuckReason }) => stuckReason !== undefined)
+const details = (rig: WorkflowRig, id = 't1') => showRun(rig.trips, { name: 'trip', id })
+
+async function untilStuck(rig: WorkflowRig, id = 't1'): Promise<void> {
+  await eventually(async () => (await details(rig, id)).stuckReason !== null)
 }
 
-async function show(rig: WorkflowRig, id: string): Promise<string> {
-  const details = await showWorkflow(rig.trips, 'trip', id)
-  return stripVTControlCharacters(formatDetails({ service: 'trips', ...details }))
+async function show(rig: WorkflowRig, id = 't1'): Promise<string> {
+  return stripVTControlCharacters(formatDetails({ service: 'trips', ...(await details(rig, id)) }))
+}
+
+function retry(rig: WorkflowRig, outcome?: Assumption['outcome'], result?: string) {
+  const assumption = outcome && { outcome, result, step: undefined }
+  return retryRun(rig.trips, { name: 'trip', id: 't1', assumption }, { actor: 'ann' })
 }
 
 function cli(rig: WorkflowRig, ...args: string[]) {
@@ -75,7 +71,7 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
     const list = await cli(rig, 'list', '--status', 'stuck')
     assert.equal(list.code, 1)
     assert.match(list.out, /^trips:trip {2}t\\u001b\[2J\\nforged {2}compensating {2}at reserve/i)
-    assert.match(list.out, /stuck {2}The compensation of step 'reserve' .* needs an operator/)
+    assert.match(list.out, /stuck {2}The compensation of step 'reserve' .*needs an operator/)
     assert.doesNotMatch(list.out, /waits/)
 
     loseRequests(rig, 'nothing')
@@ -84,115 +80,106 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
     const { out } = await cli(rig, 'show', 'trip', id)
     assert.match(
       out,
-      /done +reserve\n.*skipped +review\n.*failed +charge .*\n.*compensated +reserve/,
+      /done +reserve .*\n.*failed +charge .*\n.*compensated +reserve +hotel.release/,
     )
     assert.ok(out.includes(`${userInfo().username}  retry  hotel\\nis back`), out)
     for (const unsafe of ['\u001B', '\u009B', '\u202E', '\nforged'])
       assert.ok(!out.includes(unsafe))
   })
 
-  test('list prints the error and the number of attempts from the first failure', async () => {
+  test('list prints the error from the first failure', async () => {
     const declared = workflow(trips, database, {
       ...defaults,
-      steps: (steps) => steps.pivot('charge', rooms.charge, { input }),
+      retry: ['1h'],
+      run: (w) => w.call('charge', rooms.charge, { item: 't1' }, { pivot: true }),
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     loseRequests(rig, 'charge')
-    using first = rig.hold('charge')
     await rig.start(declared, { id: 't1' })
-    await first.reached
-    assert.deepEqual((await showWorkflow(rig.trips, 'trip', 't1')).failingSteps, [])
-    // The pause prevents a second attempt.
-    await setWorkflowPaused(rig.trips, target, { isPaused: true }, operator)
-    first.open()
     await rig.untilWaiting('t1', 'charge')
 
     const { code, out } = await cli(rig, 'list')
     assert.equal(code, 0)
-    assert.match(out, /\n {4}failing {2}Step 'charge' has failed once: .*no response/)
-    assert.partialDeepStrictEqual(JSON.parse((await cli(rig, 'list', '--json')).out).workflows, [
-      { stuckReason: null, failingSteps: [{ path: 'charge', isCompensation: false, attempts: 1 }] },
-    ])
+    assert.match(out, /\n {4}failing {2}.*'charge'.*no response/)
+    assert.match(await show(rig), /running +charge .*\(1 failed attempt, next at/)
   })
 
   test('show and --assume distinguish a compensation from its step', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     loseRequests(rig, 'release')
     await rig.start(booking, { id: 't1', note: 'full' })
-    await untilStuck(rig, 't1')
+    await untilStuck(rig)
     const assume = (outcome: string) =>
       cli(rig, 'retry', 'trip', 't1', '--assume', outcome, '--reason=checked')
 
-    const before = await show(rig, 't1')
-    assert.match(before, /done +reserve\n[^]*compensating +reserve {2}\(\d+ failed attempt/)
-    assert.doesNotMatch(before, /failing {2}/, 'the stuck reason is not repeated')
-    assert.match((await assume('failed')).errors, /is compensating step 'reserve'[^]*undo the step/)
+    assert.match(await show(rig), /done +reserve [^]*compensating +reserve .*\(\d+ failed attempt/)
+    assert.match((await assume('failed')).errors, /is already being compensated[^]*by hand/)
     assert.match(
       (await assume('succeeded')).out,
       /compensation of reserve is recorded as succeeded/,
     )
     await rig.until(booking, 't1')
 
-    const out = await show(rig, 't1')
-    assert.match(out, /done +reserve\n[^]*compensated +reserve {2}\(An operator .* was undone\)/)
+    const out = await show(rig)
+    assert.match(out, /done +reserve [^]*compensated +reserve .*\(An operator .* was undone\)/)
     assert.match(out, /assume that the compensation of 'reserve' succeeded/)
-    const help = await runCli(['workflows', 'retry', '--help'])
-    assert.match(help.out.replaceAll(/\s+/g, ' '), /being compensated, .* has been undone/)
   })
 
-  test('list pages, and finds events that no workflow has consumed', async () => {
+  test('the function receives the result of a pivot that is assumed to have succeeded', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
+    loseRequests(rig, 'charge')
+    await rig.start(booking, { id: 't1' })
+    await untilStuck(rig)
+    const assume = (...args: string[]) =>
+      cli(rig, 'retry', 'trip', 't1', '--assume=succeeded', '--reason=checked', ...args)
+
+    await assert.rejects(retry(rig, 'succeeded'), /needs the result of step 'charge'/)
+    assert.match((await assume('--step=reserve', '--result=null')).errors, /no such failing step/)
+    assert.equal((await assume('--step=charge', '--result={"receipt":"r7"}')).code, 0)
+
+    assert.equal((await rig.until(booking, 't1')).status, 'completed')
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'confirm r7'])
+    assert.equal((await details(rig)).pivot, 'passed')
+  })
+
+  test('list pages, and finds events that no run has consumed', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    await rig.deliver('approved', 'a')
+    await rig.deliver('approved', 'b')
     await rig.start(booking, { id: 'b' })
     await rig.until(booking, 'b')
-    for (const id of ['a', 'b', 'c']) await rig.deliver('approved', id)
+    await rig.deliver('approved', 'c')
 
-    const filter = ['--status=unmatched', '--name=trip', '--after=a', '--limit=1', '--json']
+    const filter = ['--status=unmatched', '--name=trip', '--after=c', '--limit=1', '--json']
     const { code, out } = await cli(rig, 'list', ...filter)
 
-    const { workflows, hasMore } = JSON.parse(out)
-    assert.deepEqual([code, hasMore, workflows.length], [0, true, 1])
-    assert.partialDeepStrictEqual(workflows[0], {
-      id: 'b',
-      status: 'completed',
-      unconsumedEvents: 1,
-    })
+    const { runs, hasMore } = JSON.parse(out)
+    assert.deepEqual([code, hasMore, runs.length], [0, true, 1])
+    assert.partialDeepStrictEqual(runs[0], { id: 'b', status: 'completed', events: 1 })
   })
 
-  test('workflows can be paused, resumed and canceled with the code of a refused release', async () => {
+  test('runs can be checked and canceled with the code of a release that does not fit', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     await rig.start(booking, { id: 't1', n: 1 })
     await rig.untilWaiting('t1', 'review')
-    await assert.rejects(rig.addInstance([]), { code: 'HF_WORKFLOW_RELEASE_REFUSED' })
+    const unfit = await cli(rig, 'check')
+    assert.equal(unfit.code, 1)
+    assert.match(unfit.out, /^trips:trip {2}t1\n.*not in the service's `workflows`\nChecked 1 run/)
     const doctor = await runCli(['doctor', '--json', 'test/features/workflows/release'], {
       DATABASE_URL_TRIPS: rig.url ?? '',
     })
-    assert.match(doctor.out, /"check":"workflows",[^}]*"fail",[^}]*does not declare it/)
+    assert.match(doctor.out, /"check":"workflows",[^}]*"fail",[^}]*would park 1 run/)
 
-    assert.match((await cli(rig, 'pause', 'trip', '--all')).out, /all workflows are paused/)
-    await rig.addInstance([])
-    assert.match((await cli(rig, 'resume', 'trip', '--all', '--concurrency=2')).out, /at most 2/)
-    await cli(rig, 'pause', 'trip', 't1')
     const canceled = await cli(rig, 'cancel', 'trip', 't1', '--by=bob', '--reason=fraud', '--json')
 
     assert.equal(JSON.parse(canceled.out).result, 'canceled')
     assert.equal((await rig.until(booking, 't1')).failure?.message, 'Canceled by bob: fraud')
-    const { audit } = await showWorkflow(rig.trips, 'trip', 't1')
-    assert.deepEqual(
-      audit.map(({ id, action }) => `${id} ${action}`),
-      ['null pause', 'null resume with concurrency 2', 't1 pause', 't1 cancel'],
-    )
-  })
-
-  test('cancel says if it has no effect yet, or comes after the compensation', async () => {
-    await using rig = await WorkflowRig.open(postgres, booking)
-    await rig.start(booking, { id: 't1', n: 1 })
-    await rig.untilWaiting('t1', 'review')
-    await cli(rig, 'pause', 'trip', '--all')
-
-    assert.match((await cli(rig, 'cancel', 'trip', 't1')).out, /recorded, but has no effect/)
-    await cli(rig, 'resume', 'trip', '--all')
-    await rig.until(booking, 't1')
     assert.match((await cli(rig, 'cancel', 'trip', 't1')).out, /has already been compensated/)
+    assert.deepEqual(
+      (await details(rig)).audit.map(({ action }) => action),
+      ['cancel'],
+    )
+    assert.equal((await cli(rig, 'check')).code, 0)
   })
 
   test('incorrect usage exits with 2 and changes nothing', async () => {
@@ -201,47 +188,43 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
     await rig.until(booking, 't1')
 
     for (const [args, message] of [
-      [['pause', 'trp', '--all'], /unknown workflow 'trp'. Known workflows: trips:trip/],
-      [['resume', 'trip', 't1', '--concurrency=2'], /--concurrency needs --all/],
+      [['cancel', 'trp', '--all'], /unknown workflow 'trp'/],
       [['retry', 'trip', 't1', '--assume=failed'], /--assume needs --reason/],
-      [['cancel', 'trip', 't1'], /has passed its pivot or completed/],
+      [['retry', 'trip', 't1', '--result=1'], /--result needs --assume succeeded/],
+      [['abandon', 'trip', 't1'], /needs --reason/],
+      [['cancel', 'trip', 't1'], /has already ended as completed/],
     ] as const) {
       const { code, errors } = await cli(rig, ...args)
       assert.equal(code, 2)
       assert.match(errors, message)
     }
-    assert.deepEqual((await showWorkflow(rig.trips, 'trip', 't1')).audit, [])
+    assert.deepEqual((await details(rig)).audit, [])
   })
 })
 
 describe('an operator', { concurrency: 4 }, () => {
-  for (const [assume, status, last] of [
-    ['succeeded', 'completed', 'confirm trip'],
-    ['failed', 'compensated', 'release t1'],
-  ] as const) {
-    test(`can record that a pivot with an unknown outcome ${assume}`, async () => {
-      await using rig = await WorkflowRig.open(postgres, booking)
-      loseRequests(rig, 'charge')
-      await rig.start(booking, { id: 't1' })
-      await untilStuck(rig, 't1')
+  test('can record that a pivot with an unknown outcome failed', async () => {
+    await using rig = await WorkflowRig.open(postgres, booking)
+    loseRequests(rig, 'charge')
+    await rig.start(booking, { id: 't1' })
+    await untilStuck(rig)
 
-      await retryWorkflow(rig.trips, { ...target, assume }, operator)
+    await retry(rig, 'failed')
 
-      assert.equal((await rig.until(booking, 't1')).status, status)
-      assert.deepEqual(await rig.lines('hotel'), ['reserve t1', last])
-      const { progress } = await showWorkflow(rig.trips, 'trip', 't1')
-      assert.equal(progress?.pivot, assume === 'succeeded' ? 'passed' : undefined)
-    })
-  }
+    assert.equal((await rig.until(booking, 't1')).status, 'compensated')
+    assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
+    assert.equal((await details(rig)).pivot, undefined)
+  })
 
   test('sees the outcome of each step that was compensated', async () => {
     const declared = workflow(trips, database, {
       ...defaults,
       retry: { maxAttempts: 1 },
-      steps: (steps) =>
-        steps
-          .local('note', () => {}, { compensate: () => {} })
-          .call('reserve', rooms.reserve, { input, compensate: rooms.release }),
+      async run(w, { id }) {
+        await w.transaction('note', () => {}, { compensate: () => {} })
+        await w.call('reserve', rooms.reserve, { item: id }, { compensate: rooms.release })
+      },
+      onCompensated() {},
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     await rig.start(declared, { id: 'full' })
@@ -250,92 +233,62 @@ describe('an operator', { concurrency: 4 }, () => {
     await rig.start(declared, { id: 'lost' })
     await rig.until(declared, 'lost')
 
-    assert.match(await show(rig, 'full'), /done +note\n[^]*failed +reserve[^]*compensated +reserve/)
+    assert.match(
+      await show(rig, 'full'),
+      /done +note .*\n.*failed +reserve.*\n.*compensated +reserve.*\n.*compensated +note.*\n.*compensated +\(onCompensated\)/,
+    )
     assert.match(await show(rig, 'lost'), /unknown +reserve[^]*compensated +reserve/)
   })
 
   test('can record that the compensation after a handled business error succeeded', async () => {
     const declared = workflow(trips, database, {
-      ...defaults,
-      steps: (steps) =>
-        steps
-          .call('reserve', rooms.reserve, {
-            input,
-            compensate: rooms.release,
-            onRefused: () => ({ n: 1 }),
-          })
-          .pivot('confirm', rooms.confirm, { input: () => ({ item: 'trip' }) }),
+      ...options,
+      async run(w) {
+        await w
+          .call('reserve', rooms.reserve, { item: 'full' }, { compensate: rooms.release })
+          .catch(() => {})
+        await w.call('confirm', rooms.confirm, { item: 'trip' }, { pivot: true })
+      },
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     loseRequests(rig, 'release')
-    using release = rig.hold('release')
-    await rig.start(declared, { id: 'full' })
-    await release.reached
-    const full = { name: 'trip', id: 'full' }
-    await setWorkflowPaused(rig.trips, full, { isPaused: true }, operator)
-    release.open()
-    await rig.untilWaiting('full', 'reserve')
-    assert.match(await show(rig, 'full'), /failed +reserve.*\n.*compensating +reserve/)
+    await rig.start(declared, { id: 't1' })
+    await untilStuck(rig)
+    assert.match(await show(rig), /failed +reserve.*\n.*compensating +reserve/)
 
-    await retryWorkflow(rig.trips, { ...full, assume: 'succeeded' }, operator)
-    await setWorkflowPaused(rig.trips, full, { isPaused: false }, operator)
+    await retry(rig, 'succeeded')
 
-    assert.equal((await rig.until(declared, 'full')).status, 'completed')
-    assert.match(await show(rig, 'full'), /failed +reserve.*\n.*compensated +reserve/)
+    assert.equal((await rig.until(declared, 't1')).status, 'completed')
+    assert.match(await show(rig), /failed +reserve[^]*compensated +reserve/)
   })
 
   test('cannot fail a step after the pivot, but can retry its business error', async () => {
     let item = 'full'
-    const declared = declare(() => item)
+    const declared = workflow(trips, database, {
+      ...options,
+      async run(w) {
+        await w.call('charge', rooms.charge, { item: 't1' }, { pivot: true })
+        // Changing `item` stands for a deploy that corrects the input.
+        await w.call('confirm', rooms.confirm, { item }, { compensate: false })
+      },
+    })
     await using rig = await WorkflowRig.open(postgres, declared)
     await rig.start(declared, { id: 't1' })
-    await untilStuck(rig, 't1')
+    await untilStuck(rig)
 
-    await assert.rejects(
-      retryWorkflow(rig.trips, { ...target, assume: 'failed' }, operator),
-      /pivot/,
-    )
+    await assert.rejects(retry(rig, 'failed'), /pivot/)
     item = 'corrected'
-    await retryWorkflow(rig.trips, target, operator)
+    await retry(rig)
     await rig.until(declared, 't1')
 
     assert.equal((await rig.lines('hotel')).at(-1), 'confirm corrected')
-    await assert.rejects(retryWorkflow(rig.trips, target, operator), /already finished/)
-  })
-
-  test('can pause a workflow, which finishes its step and starts no other', async () => {
-    await using rig = await WorkflowRig.open(postgres, booking)
-    using call = rig.hold('reserve')
-    await rig.start(booking, { id: 't1' })
-    await call.reached
-    await setWorkflowPaused(rig.trips, target, { isPaused: true }, operator)
-    call.open()
-    await rig.untilWaiting('t1', 'charge')
-    assert.deepEqual(await rig.lines('hotel'), ['reserve t1'])
-
-    await setWorkflowPaused(rig.trips, target, { isPaused: false }, operator)
-    assert.equal((await rig.until(booking, 't1')).status, 'completed')
-  })
-
-  test('sees a workflow that no instance runs as stuck', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.insert(booking, { id: 't1' })
-    await rig.trips.query(
-      `update hf.workflow set is_ready = false, wake_at = now() - interval '6 minutes',
-         updated_at = now() - interval '6 minutes'`,
-    )
-
-    assert.match(
-      (await showWorkflow(rig.trips, 'trip', 't1')).stuckReason ?? '',
-      /No instance runs it/,
-    )
+    await assert.rejects(retry(rig), /already ended/)
   })
 })
 
 // It runs alone, because its command must finish within the deadline of the held call.
-test('abandon needs a reason, names the steps that may remain, and fences the worker', async () => {
+test('abandon names the steps that may remain, and fences the worker', async () => {
   await using rig = await WorkflowRig.open(postgres, booking)
-  assert.match((await cli(rig, 'abandon', 'trip', 't1')).errors, /needs --reason/)
   using call = rig.hold('charge')
   await rig.start(booking, { id: 't1' })
   await call.reached
@@ -343,12 +296,13 @@ test('abandon needs a reason, names the steps that may remain, and fences the wo
   const { code, out, errors } = await cli(rig, 'abandon', 'trip', 't1', '--reason=refunded by hand')
   assert.equal(code, 0, errors)
   call.open()
-  await eventually(() => rig.count('claim-lost') + rig.count('completed') > 0)
+  const ended = `select from hf.job where run_id = 't1' and expires_at is not null`
+  await eventually(async () => (await rig.trips.query(ended)).rowCount === 1)
+  await eventually(async () => (await rig.lines('hotel')).length > 1)
 
   assert.match(out, /abandoned\n.*were not undone: reserve, charge/)
   assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
   assert.equal(await rig.cancel(booking, 't1'), 'too-late')
-  const { status, audit } = await showWorkflow(rig.trips, 'trip', 't1')
+  const { status, audit } = await details(rig)
   assert.deepEqual([status, audit.map(({ action }) => action)], ['abandoned', ['abandon']])
-  await rig.addInstance([])
 })

@@ -1,149 +1,189 @@
 /**
- * Drives the planner without a database, a network or a real clock.
+ * Plans one run without I/O. The test chooses the time, and the outcome of each action.
  */
-import assert from 'node:assert/strict'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { Draft } from '../../../packages/holdfast/src/features/workflows/draft.ts'
+import { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
 import {
-  type CallOutcome,
-  recordCall,
+  type Action,
   recordInterruptions,
-  recordLocal,
-  recordRollback,
+  recordOutcome,
+  type StepOutcome,
 } from '../../../packages/holdfast/src/features/workflows/outcomes.ts'
-import { type Plan, plan } from '../../../packages/holdfast/src/features/workflows/planner.ts'
 import {
-  findStuckReason,
-  type Progress,
-  type StoredSignal,
-} from '../../../packages/holdfast/src/features/workflows/progress.ts'
-import { definitionOf } from '../../../packages/holdfast/src/features/workflows/releases.ts'
-import { adaptProgress } from '../../../packages/holdfast/src/features/workflows/takeover.ts'
-import { decodeState } from '../../../packages/holdfast/src/features/workflows/values.ts'
+  isTransactional,
+  type Next,
+  type PendingEvent,
+  plan,
+} from '../../../packages/holdfast/src/features/workflows/planner.ts'
+import {
+  Replay,
+  type ReplaySource,
+} from '../../../packages/holdfast/src/features/workflows/replay.ts'
+import { encodeResult } from '../../../packages/holdfast/src/features/workflows/values.ts'
+import { service, type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { database, decisions, defaults, rooms, type Steps, trips } from './rig.ts'
 
 export const HOUR_MS = 3_600_000
 
-const error = new HoldfastError('HF_CONNECTION_LOST', { detail: 'no response' })
+/** A workflow's function. */
+export type Run = (w: Steps) => Promise<unknown>
 
-const clientError = (status: number): HoldfastError =>
-  new HoldfastError('HF_CALL_CLIENT_ERROR', {
-    detail: `status ${status}`,
-    response: { status, headers: {}, body: '', isTruncated: false },
-  })
+const error = new HoldfastError('HF_CONNECTION_LOST', { detail: 'the connection was lost' })
 
 const OUTCOMES = {
-  ok: { kind: 'ok', value: { room: 'r1', receipt: 'c1' } },
-  refused: { kind: 'refused', refusal: { code: 'full', data: { item: 'a' } } },
-  failed: { kind: 'failed', error },
-  unknown: { kind: 'unknown', error },
-  400: { kind: 'failed', error: clientError(400) },
-  401: { kind: 'failed', error: clientError(401) },
-} as const satisfies Record<string, CallOutcome>
+  ok: { kind: 'ok', output: encodeResult({ room: 'r1', receipt: 'c1' }, 'the result') },
+  refused: { kind: 'refused', code: 'full', data: '' },
+  failed: { kind: 'error', error, isFailure: true, mayHaveEffect: false },
+  unknown: { kind: 'error', error, isFailure: true, mayHaveEffect: true },
+} as const satisfies Record<string, StepOutcome>
 
-/** How an attempt ends. A local step commits for `ok`, and is otherwise rolled back. */
-export type Outcome = keyof typeof OUTCOMES
+/** How an action ends. With `pending`, it stays in flight. */
+export type Outcome = keyof typeof OUTCOMES | 'pending'
 
-/** One workflow with the ID `t1`, which started at time 0. */
-export class PlannedWorkflow {
-  workflow: Workflow
-  progress: Progress = { state: { id: 't1' }, version: 1, steps: [] }
-  plan: Plan = {
-    isFinished: false,
-    actions: [],
-    wakeAtMs: 0,
-    timerAtMs: 0,
-    isOverdue: false,
-    isAtRetiredStep: false,
-    needsArchive: false,
-  }
-  signals: readonly StoredSignal[] = []
+/** Declares a workflow with a timeout of 24 hours, which can wait for the events of `hotel`. */
+export function declare(run: Run, options: object = {}): Workflow {
+  return workflow(trips, database, {
+    ...defaults,
+    events: decisions,
+    timeout: '24h',
+    ...options,
+    run,
+  })
+}
+
+/** Starts a run at time 0, and plans its first round. */
+export async function begin(run: Run, options?: object): Promise<PlannedRun> {
+  const planned = new PlannedRun(declare(run, options))
+  await planned.claim()
+  return planned
+}
+
+/** A run, and the actions that its worker has begun. */
+export class PlannedRun {
   nowMs = 0
-  cancelReason: string | undefined
+  cancelReason: string | null = null
+  events: PendingEvent[] = []
+  journal: Journal
+  next: Next = { kind: 'yield' }
+  pending: readonly Action[] = []
+  #source: ReplaySource
+  #replay: Replay | undefined
+  #wakes = 0
 
-  constructor(workflow: Workflow) {
-    this.workflow = workflow
+  constructor(declared: Workflow) {
+    this.#source = sourceOf(declared)
+    this.journal = Journal.of({ cycle: 0, timeoutMs: declared.timeoutMs })
   }
 
-  get stuckReason(): string {
-    return findStuckReason(this.progress) ?? ''
-  }
-
-  /** The planned actions, such as `reserve` or `undo reserve`. */
-  get actions(): readonly string[] {
-    return this.plan.actions.map(({ path, isCompensation }) =>
-      isCompensation ? `undo ${path}` : path,
+  /** The names of the pending actions, such as `a` and `undo a`. */
+  get actions(): string[] {
+    return this.pending.map(
+      ({ entry, isCompensation }) => (isCompensation ? 'undo ' : '') + entry.name,
     )
   }
 
-  /** Continues as a worker does after a claim. Actions in flight count as interrupted. */
-  async claim(atMs = this.nowMs): Promise<readonly string[]> {
+  get failure(): Journal['header']['failure'] {
+    return this.journal.header.failure
+  }
+
+  get isFinished(): boolean {
+    return this.next.kind === 'finish'
+  }
+
+  /** What the function has returned. */
+  get result(): unknown {
+    return this.next.kind === 'finish' && this.next.result
+      ? JSON.parse(this.next.result)
+      : undefined
+  }
+
+  get parkedReason(): string {
+    return this.next.kind === 'park' ? this.next.reason : ''
+  }
+
+  get wakeAtMs(): number {
+    return 'wakeAtMs' in this.next ? this.next.wakeAtMs : Infinity
+  }
+
+  /** Stores an event, which the next plan sees. */
+  receive(type: keyof typeof decisions, by: unknown, receivedAtMs = this.nowMs): void {
+    const payload = JSON.stringify({ tripId: 't1', by })
+    this.events.push({ type, payload, version: 1, number: (this.#wakes += 1), receivedAtMs })
+  }
+
+  /** Lets another worker continue from the stored journal. The pending actions are interrupted. */
+  claim(atMs = this.nowMs): Promise<string[]> {
+    const { header, entries } = this.journal
     this.nowMs = atMs
-    return this.#checkpoint(recordInterruptions)
+    this.journal = Journal.of(JSON.parse(JSON.stringify({ ...header, entries })))
+    this.#replay = undefined
+    this.pending = []
+    recordInterruptions(this.journal)
+    return this.end()
   }
 
-  /** Continues on another release. Returns the reason if that release cannot run the workflow. */
-  async deploy(next: Workflow): Promise<string | undefined> {
-    const takeover = adaptProgress(this.progress, {
-      stored: definitionOf(this.workflow).outline.steps,
-      current: definitionOf(next).outline.steps,
-      steps: next.steps,
-    })
-    if (takeover.problem !== undefined) return takeover.problem
-    this.progress = takeover.progress
-    this.workflow = next
-    await this.claim()
-    return undefined
+  /** Lets a worker of another release claim the run. */
+  deploy(run: Run, options?: object): Promise<string[]> {
+    this.#source = sourceOf(declare(run, options))
+    return this.claim()
   }
 
-  /** Ends the planned actions, and skips to the next wake time if it is within a minute. */
-  async completeWith(...outcomes: readonly Outcome[]): Promise<readonly string[]> {
-    const { actions } = this.plan
-    assert.equal(outcomes.length, actions.length, `planned: ${this.actions.join(', ')}`)
-    await this.#checkpoint(async (draft) => {
-      for (const [index, { step, ...action }] of actions.entries()) {
-        const outcome = outcomes[index] ?? 'ok'
-        if (step.kind === 'call') await recordCall(draft, { step, ...action }, OUTCOMES[outcome])
-        else if (outcome === 'ok') await recordLocal(draft, { step, ...action }, undefined)
-        else recordRollback(draft, { step, ...action }, error)
-      }
-    })
-    const isDueSoon = this.actions.length === 0 && this.plan.wakeAtMs - this.nowMs < 60_000
-    return isDueSoon && !this.plan.isFinished ? this.claim(this.plan.wakeAtMs) : this.actions
+  /** Ends the pending actions in order, waits for a retry if nothing else is left, and returns the next actions. */
+  async completeWith(...outcomes: readonly Outcome[]): Promise<string[]> {
+    await this.end(...outcomes)
+    const isRetrying = this.next.kind === 'suspend' && this.journal.failingEntries.length > 0
+    return isRetrying ? this.claim(this.wakeAtMs) : this.actions
   }
 
-  /** Lets every action succeed, and returns them in order. */
-  async succeed(): Promise<readonly string[]> {
+  /** Lets every action succeed until none is left, and returns their names. */
+  async succeed(): Promise<string[]> {
     const performed: string[] = []
-    while (this.actions.length > 0) {
+    while (this.pending.length > 0) {
       performed.push(...this.actions)
-      await this.completeWith(...this.actions.map((): Outcome => 'ok'))
+      await this.completeWith(...this.pending.map(() => 'ok' as const))
     }
     return performed
   }
 
-  /** Stores an event of `hotel`. */
-  signal(name: string, by: string): void {
-    const signal = {
-      event: `hotel.${name}`,
-      eventId: by,
-      version: 1,
-      payload: { tripId: 't1', by },
-    }
-    this.signals = [...this.signals, signal]
-  }
-
-  async #checkpoint(change: (draft: Draft) => Promise<void> | void): Promise<readonly string[]> {
-    const { workflow, progress, signals, nowMs, cancelReason } = this
-    const state = await decodeState(workflow, progress)
-    const now = { earliestMs: nowMs, latestMs: nowMs }
-    const draft = new Draft({ workflow, id: 't1', progress, state, signals, now, random: () => 1 })
-    await change(draft)
-    this.plan = await plan(draft, { startedAtMs: 0, cancelReason, canAct: true })
-    this.progress = JSON.parse(JSON.stringify({ ...draft.progress, state: draft.state.json }))
-    this.signals = draft.signals
-    const { isFinished, wakeAtMs } = this.plan
-    assert.ok(isFinished || wakeAtMs < Infinity || this.stuckReason !== '', 'P5: nothing wakes it')
+  /** Ends the pending actions in order, and plans one round. */
+  async end(...outcomes: readonly Outcome[]): Promise<string[]> {
+    const { nowMs, cancelReason, events } = this
+    const replay = this.#replay ?? (await Replay.of(this.#source, this.journal))
+    const journal = this.journal.copy()
+    const inFlight = this.pending.filter((action, index) => {
+      const name = outcomes[index] ?? 'pending'
+      if (name === 'pending') return !isTransactional(action)
+      const times = { atMs: nowMs, durationMs: 0, jitter: 1 }
+      recordOutcome(journal, { ...action, ...times, outcome: OUTCOMES[name] })
+      return false
+    })
+    const planned = await plan(journal, replay, {
+      source: this.#source,
+      inbox: { wakes: this.#wakes, cancelReason, events },
+      clock: { wallMs: () => nowMs, monotonicMs: () => nowMs },
+      startedAtMs: 0,
+      now: { earliestMs: nowMs, latestMs: nowMs },
+      mayStart: true,
+      isInTransaction: false,
+      mayCommit: true,
+    })
+    this.journal = journal
+    this.#replay = planned.replay
+    this.next = planned.next
+    this.pending = [...inFlight, ...planned.actions]
+    this.events = events.filter(({ number }) => !journal.takenEvents.includes(number))
     return this.actions
+  }
+}
+
+function sourceOf(declared: Workflow): ReplaySource {
+  const options = { uses: [rooms], workflows: [declared], handlers: { run: () => {} } }
+  return {
+    service: service(trips, database, options),
+    workflow: declared,
+    runId: 't1',
+    principal: undefined,
+    input: '{"id":"t1"}',
+    version: 1,
   }
 }

@@ -1,62 +1,68 @@
 /**
- * Tests what a workflow does next, for outcomes and times that the test chooses.
+ * Tests what a run does next, for outcomes and times that the test chooses.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { HOUR_MS, type Outcome, PlannedWorkflow } from './planner-rig.ts'
-import { database, defaults, hotel, rooms, trips } from './rig.ts'
+import { begin, declare, HOUR_MS, type Outcome, PlannedRun, type Run } from './planner-rig.ts'
+import { rooms, type Steps, undoable } from './rig.ts'
 
-const input = () => ({ item: 'a' })
-const reserve = { input, compensate: rooms.release }
-const charge = { input, compensate: { call: rooms.refund, input } }
+const item = { item: 'a' }
 const nothing = (): void => {}
-const forTrip = ({ tripId }: { readonly tripId: string }): string => tripId
+const reserve = (w: Steps, name: string) => w.call(name, rooms.reserve, item, undoable)
+const pivot = (w: Steps, name = 'pivot') => w.call(name, rooms.charge, item, { pivot: true })
+const after = (w: Steps) => w.call('after', rooms.confirm, item, { compensate: false })
+const charge = (w: Steps, name = 'c') =>
+  w.call(name, rooms.charge, item, {
+    compensate: { call: rooms.refund, input: ({ output }) => ({ item: output.receipt }) },
+  })
+const review = (w: Steps, name = 'w') => w.wait(name, 'approved', { timeout: '1h' })
 
-type Options = Parameters<typeof workflow<typeof trips, unknown, typeof defaults.state>>[2]
-
-function declare(steps: Options['steps'], options: Partial<Options> = {}) {
-  return workflow(trips, database, { ...defaults, steps, ...options })
+const twoAndPivot: Run = async (w) => {
+  await reserve(w, 'a')
+  await reserve(w, 'b')
+  await pivot(w)
+  await after(w)
 }
 
-async function begin(
-  steps: Options['steps'],
-  options?: Partial<Options>,
-): Promise<PlannedWorkflow> {
-  const run = new PlannedWorkflow(declare(steps, options))
-  await run.claim()
-  return run
-}
-
-const twoAndPivot: Options['steps'] = (steps) =>
-  steps
-    .call('a', rooms.reserve, reserve)
-    .call('b', rooms.reserve, reserve)
-    .pivot('pivot', rooms.charge, { input })
-    .call('after', rooms.confirm, { input })
-
-async function beginAtPivot(options?: Partial<Options>): Promise<PlannedWorkflow> {
+async function beginAtPivot(options?: object): Promise<PlannedRun> {
   const run = await begin(twoAndPivot, options)
   await run.completeWith('ok')
   assert.deepEqual(await run.completeWith('ok'), ['pivot'])
   return run
 }
 
+test('P2: a call is recorded with its input and its compensation before it is sent', async () => {
+  const { journal } = await begin(twoAndPivot)
+  const { input, compensation, isInFlight } = journal.get('a') ?? {}
+
+  assert.deepEqual([input, compensation, isInFlight], ['{"item":"a"}', 'hotel.release', true])
+})
+
+test('P2: every attempt repeats the stored input, unless none can have had an effect', async () => {
+  for (const [outcome, expected] of [
+    ['unknown', 'a'],
+    ['pending', 'a'],
+    ['failed', 'corrected'],
+  ] as const) {
+    const run = await begin((w) => reserve(w, 'a'))
+    await run.end(outcome)
+    run.nowMs = HOUR_MS
+    await run.deploy((w) => w.call('a', rooms.reserve, { item: 'corrected' }, undoable))
+
+    assert.equal(run.pending[0]?.entry.input, JSON.stringify({ item: expected }))
+  }
+})
+
 test('P3: steps are compensated in reverse order', async () => {
   const run = await beginAtPivot()
   await run.completeWith('refused')
 
   assert.deepEqual(await run.succeed(), ['undo b', 'undo a'])
-  assert.ok(run.plan.isFinished)
+  assert.ok(run.isFinished)
 })
 
 test('P3: the order of compensation follows the effects, not when each step was reached', async () => {
-  const run = await begin((steps) =>
-    steps.parallel('both', [
-      (branch) => branch.call('late', rooms.reserve, reserve),
-      (branch) => branch.call('early', rooms.reserve, reserve),
-    ]),
-  )
+  const run = await begin((w) => Promise.all([reserve(w, 'late'), reserve(w, 'early')]))
   await run.completeWith('failed', 'ok')
   run.cancelReason = 'canceled'
   await run.completeWith('ok')
@@ -75,57 +81,64 @@ test('P3: a crash during compensation repeats only the interrupted compensation'
 
 test('P3: a call with an unknown outcome is compensated', async () => {
   const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
-  await run.completeWith('ok')
-  await run.completeWith('unknown')
-  await run.completeWith('failed')
+  for (const outcome of ['ok', 'unknown', 'failed'] as const) await run.completeWith(outcome)
 
   assert.deepEqual(await run.succeed(), ['undo b', 'undo a'])
-  assert.deepEqual([run.progress.failure?.reason, run.progress.failure?.step], ['failed', 'b'])
+  assert.deepEqual([run.failure?.reason, run.failure?.step], ['failed', 'b'])
+})
+
+test('P3: one refusal compensates the parallel calls, once none is in flight', async () => {
+  const run = await begin((w) => Promise.all(['a', 'b', 'c'].map((name) => reserve(w, name))))
+  assert.deepEqual(await run.completeWith('ok', 'refused', 'pending'), ['c'])
+  await run.completeWith('unknown')
+
+  assert.deepEqual(await run.succeed(), ['undo c', 'undo b', 'undo a'])
+})
+
+test('P3: a step is compensated if it has started, and a transaction only if it has committed', async () => {
+  for (const [kind, expected] of [
+    ['step', ['undo a']],
+    ['transaction', []],
+  ] as const) {
+    const run = await begin((w) => w[kind]('a', nothing, { compensate: nothing }))
+    run.cancelReason = 'canceled'
+
+    assert.deepEqual(await run.claim(), expected)
+  }
 })
 
 test('P6: a refused call is compensated, but not one that had no effect', async () => {
-  for (const [outcomes, expected] of [
-    [
-      ['failed', 'refused'],
-      ['undo b', 'undo a'],
-    ],
-    [
-      ['unknown', 'refused'],
-      ['undo b', 'undo a'],
-    ],
-    [['failed', 'failed'], ['undo a']],
+  for (const [first, second, expected] of [
+    ['failed', 'refused', ['undo b', 'undo a']],
+    ['unknown', 'refused', ['undo b', 'undo a']],
+    ['failed', 'failed', ['undo a']],
   ] as const) {
     const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
-    for (const outcome of ['ok', ...outcomes] as const) await run.completeWith(outcome)
+    for (const outcome of ['ok', first, second] as const) await run.completeWith(outcome)
 
     assert.deepEqual(await run.succeed(), expected)
   }
 })
 
-test('P6: after onRefused, the compensation is retried before the next step', async () => {
-  let refusals = 0
-  const run = await begin((steps) =>
-    steps
-      .call('a', rooms.reserve, { ...reserve, onRefused: () => ({ n: (refusals += 1) }) })
-      .pivot('pivot', rooms.charge, { input }),
-  )
+test('P6: the compensation of a caught refusal is retried before the next step, and not repeated', async () => {
+  const run = await begin((w) => reserve(w, 'a').catch(() => pivot(w)))
 
   assert.deepEqual(await run.completeWith('refused'), ['undo a'])
   assert.deepEqual(await run.claim(), ['undo a'])
   assert.deepEqual(await run.completeWith('unknown'), ['undo a'])
   assert.deepEqual(await run.completeWith('ok'), ['pivot'])
   assert.deepEqual(await run.completeWith('refused'), [])
-  assert.deepEqual([run.plan.isFinished, refusals], [true, 1])
+  assert.ok(run.isFinished)
 })
 
-test('P6: a workflow that is canceled after onRefused still sends the compensation', async () => {
-  const run = await begin((steps) =>
-    steps.call('a', rooms.reserve, { ...reserve, onRefused: () => undefined }),
-  )
-  run.cancelReason = 'canceled'
-  await run.completeWith('refused')
+test('P6: a caught refusal is compensated even if the run then returns or is canceled', async () => {
+  for (const cancelReason of [null, 'canceled']) {
+    const run = await begin((w) => reserve(w, 'a').catch(nothing))
+    run.cancelReason = cancelReason
+    await run.completeWith('refused')
 
-  assert.deepEqual(await run.succeed(), ['undo a'])
+    assert.deepEqual([await run.succeed(), run.isFinished], [['undo a'], true])
+  }
 })
 
 test('a separate compensation waits until the outcome of its call is known', async () => {
@@ -133,7 +146,7 @@ test('a separate compensation waits until the outcome of its call is known', asy
     ['ok', ['undo c']],
     ['refused', []],
   ] as const) {
-    const run = await begin((steps) => steps.call('c', rooms.charge, charge))
+    const run = await begin((w) => charge(w))
     run.cancelReason = 'canceled'
 
     assert.deepEqual(await run.completeWith('unknown'), ['c'])
@@ -142,29 +155,24 @@ test('a separate compensation waits until the outcome of its call is known', asy
   }
 })
 
-for (const [problem, save, item] of [
-  ['throws', () => assert.fail('a bug'), 'c1 undefined'],
-  ['returns an invalid state', () => ({ note: 'unsaved', n: Number.NaN }), 'c1 unsaved'],
-] as const) {
-  test(`a separate compensation is sent although save always ${problem}`, async () => {
-    const run = await begin(
-      (steps) =>
-        steps.call('c', rooms.charge, {
-          input,
-          save,
-          compensate: {
-            call: rooms.refund,
-            input: ({ output, state }) => ({ item: `${output.receipt} ${state.note}` }),
-          },
-        }),
-      { retry: { maxAttempts: 2 } },
-    )
+test('P5: a function that throws parks the run, and corrected code continues without repeating a step', async () => {
+  const run = await begin((w) => charge(w).then(() => assert.fail('a bug')))
+  await run.completeWith('ok')
 
-    assert.deepEqual(await run.completeWith('ok'), ['c'])
-    assert.deepEqual(await run.completeWith('ok'), ['undo c'])
-    assert.deepEqual(run.progress.steps[0]?.compensationInput?.json, { item })
-  })
-}
+  assert.deepEqual([await run.claim(100 * HOUR_MS), run.failure], [[], undefined])
+  assert.match(run.parkedReason, /The function threw .*a bug/)
+  assert.deepEqual(await run.deploy(async (w) => (await charge(w)).receipt), [])
+  assert.equal(run.result, 'c1')
+})
+
+test('P5: a cancellation compensates a run whose function throws', async () => {
+  const run = await begin((w) => charge(w).then(() => assert.fail('a bug')))
+  await run.completeWith('ok')
+  run.cancelReason = 'canceled'
+
+  assert.deepEqual(await run.claim(), ['undo c'])
+  assert.equal(run.pending[0]?.entry.compensating?.input, '{"item":"c1"}')
+})
 
 test('P4: an unknown pivot is repeated after a timeout and a cancellation', async () => {
   for (const [outcome, expected] of [
@@ -182,21 +190,53 @@ test('P4: an unknown pivot is repeated after a timeout and a cancellation', asyn
   }
 })
 
-test('a pivot that had no effect can still be canceled', async () => {
+test('P4: a pivot that had no effect can still be canceled', async () => {
   const run = await beginAtPivot()
   run.cancelReason = 'canceled'
 
   assert.deepEqual(await run.completeWith('failed'), ['undo b'])
 })
 
-test('a 400 from a provider makes a workflow stuck at once, but a 401 does not', async () => {
-  const [invalid, unauthorized] = [await begin(twoAndPivot), await begin(twoAndPivot)]
+test('P4: a step that is the pivot is repeated after a cancellation, and then needs an operator', async () => {
+  const run = await begin(
+    (w) => reserve(w, 'a').then(() => w.step('pivot', nothing, { pivot: true })),
+    { retry: { maxAttempts: 2 } },
+  )
+  await run.completeWith('ok')
+  run.cancelReason = 'canceled'
 
-  await invalid.completeWith(400)
-  await unauthorized.completeWith(401)
+  assert.deepEqual(await run.completeWith('unknown'), ['pivot'])
+  assert.deepEqual([await run.completeWith('unknown'), run.failure], [[], undefined])
+  assert.match(run.parkedReason, /'pivot' needs an operator/)
+})
 
-  assert.match(invalid.stuckReason, /failed once and is being retried/)
-  assert.equal(unauthorized.stuckReason, '')
+test('P4: a transaction that is the pivot commits the run only if it succeeds', async () => {
+  for (const [outcome, expected] of [
+    ['ok', ['after']],
+    ['failed', ['undo a']],
+  ] as const) {
+    const run = await begin(async (w) => {
+      await reserve(w, 'a')
+      await w.transaction('pivot', nothing, { pivot: true })
+      await after(w)
+    })
+    await run.completeWith('ok')
+    await run.completeWith(outcome)
+    run.cancelReason = 'canceled'
+
+    assert.deepEqual(await run.claim(), expected)
+  }
+})
+
+test('P4: the pivot waits for parallel steps, and holds up a step that follows a timer', async () => {
+  const run = await begin((w) =>
+    Promise.all([pivot(w), reserve(w, 'a'), w.sleep('rest', '1h').then(() => after(w))]),
+  )
+
+  assert.deepEqual(run.actions, ['a'])
+  assert.deepEqual(await run.completeWith('ok'), ['pivot'])
+  assert.deepEqual(await run.claim(2 * HOUR_MS), ['pivot'])
+  assert.deepEqual(await run.completeWith('ok'), ['after'])
 })
 
 test('P4: a business error after the pivot needs an operator', async () => {
@@ -205,20 +245,36 @@ test('P4: a business error after the pivot needs an operator', async () => {
   await run.completeWith('refused')
 
   assert.deepEqual(await run.claim(100 * HOUR_MS), [])
-  assert.match(run.stuckReason, /'after' has failed once and needs an operator: .* refused: full/)
-  assert.equal(run.progress.failure, undefined)
+  assert.match(run.parkedReason, /'after' needs an operator: .* refused: full/)
+  assert.equal(run.failure, undefined)
 })
 
-test('P4: a step that a release moves ahead of an unknown pivot waits for its outcome', async () => {
-  const run = await begin((steps) =>
-    steps.pivot('pivot', rooms.charge, { input }).call('moved', rooms.reserve, { input }),
-  )
-  run.workflow = declare((steps) =>
-    steps.call('moved', rooms.reserve, reserve).pivot('pivot', rooms.charge, { input }),
+test('P4: a call after the pivot is retried beyond maxAttempts, unless the function catches its failure', async () => {
+  const retry = { maxAttempts: 1 }
+  const uncaught = await begin((w) => pivot(w).then(() => after(w)), { retry })
+  const caught = await begin((w) => pivot(w).then(() => after(w).catch(() => 'caught')), { retry })
+  for (const run of [uncaught, caught]) await run.completeWith('ok')
+
+  assert.deepEqual(await uncaught.completeWith('failed'), ['after'])
+  assert.deepEqual([await caught.completeWith('failed'), caught.result], [[], 'caught'])
+})
+
+test('P4: an abort after the pivot parks the run', async () => {
+  const run = await begin((w) =>
+    reserve(w, 'a')
+      .then(() => pivot(w))
+      .then(() => w.abort('late')),
   )
 
-  assert.deepEqual(await run.claim(), ['pivot'])
-  assert.deepEqual(await run.completeWith('ok'), ['moved'])
+  assert.deepEqual([await run.succeed(), run.failure], [['a', 'pivot'], undefined])
+  assert.match(run.parkedReason, /after the pivot, so nothing can be undone/)
+})
+
+test('P4: a step that a release adds beside an unknown pivot waits for its outcome', async () => {
+  const run = await begin((w) => pivot(w))
+
+  assert.deepEqual(await run.deploy((w) => Promise.all([reserve(w, 'new'), pivot(w)])), ['pivot'])
+  assert.deepEqual(await run.completeWith('ok'), ['new'])
 })
 
 test('the retry delay doubles from 1 second to maxDelay', async () => {
@@ -232,350 +288,183 @@ test('the retry delay doubles from 1 second to maxDelay', async () => {
   assert.deepEqual(times, [1_000, 3_000, 7_000, 12_000, 17_000])
 })
 
-test('a compensation that always fails is reported, and after maxDuration needs an operator', async () => {
-  const run = await beginAtPivot({ retry: { maxAttempts: 1, maxDelay: '1s' } })
+test('a compensation is retried beyond maxAttempts, and after maxDuration needs an operator', async () => {
+  const run = await beginAtPivot({ retry: { maxAttempts: 1, maxDelay: '1h' } })
   await run.completeWith('refused')
-  for (let attempt = 0; attempt < 8; attempt += 1) await run.completeWith('failed')
-  assert.match(run.stuckReason, /compensation of step 'b' has failed 8 times and is being retried/)
+  while ((await run.completeWith('failed')).length > 0) assert.ok(run.nowMs < 200 * HOUR_MS)
 
-  run.nowMs += 7 * 24 * HOUR_MS
-  assert.deepEqual(await run.completeWith('failed'), [])
-  assert.match(run.stuckReason, /needs an operator: HF_CONNECTION_LOST/)
-  assert.equal(run.plan.isFinished, false)
+  assert.equal(Math.floor(run.nowMs / HOUR_MS), 7 * 24)
+  assert.match(run.parkedReason, /compensation of step 'b' needs an operator: HF_CONNECTION_LOST/)
 })
 
 test('no call is repeated once the callee may have forgotten its key', async () => {
   const forward = await beginAtPivot()
-  const declared = await begin((steps) => steps.call('a', rooms.reserve, reserve))
-  const separate = await begin((steps) => steps.call('c', rooms.charge, charge))
+  const declared = await begin((w) => reserve(w, 'a'))
+  const separate = await begin((w) => charge(w))
   separate.cancelReason = 'canceled'
   assert.deepEqual(await separate.completeWith('ok'), ['undo c'])
 
   for (const run of [forward, declared, separate]) {
     assert.deepEqual(await run.claim(367 * 24 * HOUR_MS), [])
-    assert.match(run.stuckReason, /may no longer retain the idempotency key/)
+    assert.match(run.parkedReason, /may no longer retain the idempotency key/)
   }
 })
 
-test('every attempt repeats the stored input', async () => {
-  let count = 0
-  const run = await begin((steps) =>
-    steps.call('a', rooms.reserve, { ...reserve, input: () => ({ item: `${(count += 1)}` }) }),
-  )
-  await run.completeWith('unknown')
-  await run.claim(HOUR_MS)
-
-  assert.deepEqual(run.progress.steps[0]?.input, { json: { item: '1' } })
-})
-
-test('a call is repeated with the same input if onRefused throws', async () => {
-  let count = 0
-  const run = await begin((steps) =>
-    steps.call('a', rooms.reserve, {
-      ...reserve,
-      input: () => ({ item: `${(count += 1)}` }),
-      onRefused: () => assert.fail('a bug'),
-    }),
-  )
-
-  assert.deepEqual(await run.completeWith('refused'), ['a'])
-  assert.deepEqual(run.progress.steps[0]?.input, { json: { item: '1' } })
-})
-
-test('a sleeping workflow wakes for its timeout, and is compensated', async () => {
+test('a sleeping run wakes for its timeout, and is compensated', async () => {
   const run = await begin(
-    (steps) => steps.call('a', rooms.reserve, reserve).sleep('rest', () => new Date(48 * HOUR_MS)),
-    { onCompensated: nothing },
+    (w) => reserve(w, 'a').then(() => w.sleep('rest', new Date(48 * HOUR_MS))),
+    {
+      onCompensated: nothing,
+    },
   )
   await run.completeWith('ok')
-  assert.equal(run.plan.wakeAtMs, 24 * HOUR_MS)
+  assert.equal(run.wakeAtMs, 24 * HOUR_MS)
   await run.claim(24 * HOUR_MS)
 
   assert.deepEqual(await run.succeed(), ['undo a', '(onCompensated)'])
-  assert.equal(run.progress.failure?.reason, 'timeout')
+  assert.equal(run.failure?.reason, 'timeout')
 })
 
-test('a sleep does not end early, and keeps its end when the workflow is woken', async () => {
-  const run = await begin((steps) => steps.sleep('rest', '2h').local('next', nothing))
+test('a sleep does not end early, and keeps its end when the run is woken', async () => {
+  const run = await begin((w) => w.sleep('rest', '2h').then(() => after(w)))
 
   assert.deepEqual(await run.claim(2 * HOUR_MS - 1), [])
-  assert.deepEqual(await run.claim(2 * HOUR_MS), ['next'])
+  assert.deepEqual(await run.claim(2 * HOUR_MS), ['after'])
 })
 
-test('a wait that times out compensates, unless onTimeout handles it', async () => {
-  const wait = { id: forTrip, timeout: '1h' } as const
-  const plain = await begin((steps) => steps.waitFor('w', hotel.approved, wait))
-  const handled = await begin((steps) =>
-    steps.waitFor('w', hotel.approved, { ...wait, onTimeout: () => ({ note: 'late' }) }),
-  )
-  await plain.claim(HOUR_MS)
-  await handled.claim(HOUR_MS)
+test('a wait that times out returns undefined', async () => {
+  const run = await begin(async (w) => (await review(w)) === undefined)
+  await run.claim(HOUR_MS)
 
-  assert.deepEqual([plain.progress.failure?.reason, plain.progress.failure?.step], ['timeout', 'w'])
-  assert.equal(handled.progress.failure, undefined)
-  assert.deepEqual(handled.progress.state, { id: 't1', n: 0, note: 'late' })
+  assert.deepEqual([run.result, run.failure], [true, undefined])
 })
 
-test('each event ends one wait, and a parallel step waits for all', async () => {
-  const wait = { id: forTrip, timeout: '1h' } as const
-  const run = await begin((steps) =>
-    steps.parallel('all', [
-      (branch) => branch.waitFor('one', hotel.approved, wait),
-      (branch) => branch.waitFor('two', hotel.approved, wait),
-    ]),
-  )
-  run.signal('approved', 'ann')
+test('each event ends one wait', async () => {
+  const run = await begin((w) => Promise.all([review(w, 'one'), review(w, 'two')]))
+  run.receive('approved', 'ann')
   await run.claim()
-  assert.equal(run.plan.isFinished, false)
+  assert.equal(run.isFinished, false)
 
-  run.signal('approved', 'bob')
+  run.receive('approved', 'bob')
   await run.claim()
-  assert.deepEqual([run.plan.isFinished, run.signals], [true, []])
+  assert.deepEqual([run.isFinished, run.events], [true, []])
 })
 
-const from = (by: string) =>
-  ({
-    id: (event: { tripId: string; by: string }) => (event.by === by ? event.tripId : undefined),
-    timeout: '1h',
-  }) as const
-
-test("a wait does not consume an event that only another wait's id selects", async () => {
-  const run = await begin((steps) =>
-    steps
-      .waitFor('manager', hotel.approved, from('manager'))
-      .local('pay', nothing)
-      .waitFor('auditor', hotel.approved, from('auditor')),
-  )
-  run.signal('approved', 'auditor')
+test("a wait does not take an event that only another wait's `match` selects", async () => {
+  const run = await begin(async (w) => {
+    const from = (by: string) =>
+      w.wait(by, 'approved', { timeout: '1h', match: ({ payload }) => payload.by === by })
+    await from('manager')
+    await w.transaction('pay', nothing)
+    await from('auditor')
+  })
+  run.receive('approved', 'auditor')
   assert.deepEqual(await run.claim(), [])
 
-  run.signal('approved', 'manager')
+  run.receive('approved', 'manager')
   assert.deepEqual(await run.claim(), ['pay'])
   await run.completeWith('ok')
-  assert.ok(run.plan.isFinished)
+  assert.ok(run.isFinished)
 })
 
-test('parallel calls are sent together, and one refusal compensates the others', async () => {
-  const run = await begin((steps) =>
-    steps.parallel(
-      'all',
-      ['a', 'b', 'c'].map((name) => (branch) => branch.call(name, rooms.reserve, reserve)),
-    ),
-  )
-  await run.completeWith('ok', 'refused', 'unknown')
-
-  assert.deepEqual(await run.succeed(), ['undo c', 'undo b', 'undo a'])
-})
-
-test('conditions skip steps and groups, and onRefused continues', async () => {
-  const run = await begin((steps) =>
-    steps
-      .call('a', rooms.reserve, {
-        ...reserve,
-        onRefused: ({ refusal }) => ({ note: refusal.code }),
-      })
-      .group('no', { if: ({ state }) => state.note !== 'full' }, (group) =>
-        group.local('x', nothing),
-      )
-      .group('yes', { if: () => true }, (group) => group.local('y', nothing)),
-  )
-  await run.completeWith('refused')
-
-  assert.deepEqual(await run.succeed(), ['undo a', 'y'])
-})
-
-test('the compensation of a step in nested loops receives its item', async () => {
-  const run = await begin((steps) =>
-    steps.each('outer', { items: () => ['x', 'y'], max: 2 }, (outer) =>
-      outer.repeat('inner', { until: () => true, max: 2 }, (inner) =>
-        inner.local('a', nothing, { compensate: nothing }),
-      ),
-    ),
-  )
-  await run.completeWith('ok')
-  run.cancelReason = 'canceled'
-
-  assert.deepEqual(
-    [await run.completeWith('ok'), run.plan.actions[0]?.item],
-    [['undo a[1][0]'], 'y'],
-  )
-  assert.deepEqual(
-    [await run.completeWith('ok'), run.plan.actions[0]?.item],
-    [['undo a[0][0]'], 'x'],
-  )
-})
-
-test('a loop that exceeds its max fails the workflow', async () => {
-  const each = await begin((steps) =>
-    steps.each('loop', { items: () => [1, 2, 3], max: 2 }, (loop) => loop.local('a', nothing)),
-  )
-  const repeat = await begin((steps) =>
-    steps.repeat('loop', { until: () => false, max: 2 }, (loop) => loop.local('a', nothing)),
-  )
-
-  assert.deepEqual([await each.succeed(), await repeat.succeed()], [[], ['a[0]', 'a[1]']])
-  assert.match(each.progress.failure?.message ?? '', /has 3 items, but max is 2/)
-  assert.match(repeat.progress.failure?.message ?? '', /reached its max of 2/)
-})
-
-const saving =
-  (value: unknown): Options['steps'] =>
-  (steps) =>
-    steps.call('a', rooms.reserve, { ...reserve, save: () => value as never })
-
-for (const [result, reason] of [
-  [{ n: 'one' }, /the state of 'trip' is invalid/],
-  [{ other: 1 }, /'other', which is not a field/],
-  [{ note: 'x'.repeat(300_000) }, /the limit is 262144/],
-  [Promise.resolve({}), /only the handlers of local steps can be asynchronous/],
-] as const) {
-  test(`an invalid result is reported (${reason.source}), and corrected code continues`, async () => {
-    const run = await begin(saving(result))
-    assert.deepEqual(await run.completeWith('ok'), ['a'])
-    assert.match(run.stuckReason, reason)
-
-    run.workflow = declare(saving({ n: 1 }))
-    await run.claim()
-    await run.claim(run.plan.wakeAtMs)
-    await run.completeWith('ok')
-    assert.deepEqual([run.plan.isFinished, run.progress.state], [true, { id: 't1', n: 1 }])
+test('a race has the same winner in a replay, and its loser still finishes', async () => {
+  const run = await begin(async (w) => {
+    const winner = await Promise.race(['a', 'b'].map((name) => reserve(w, name).then(() => name)))
+    await w.sleep(`after ${winner}`, '1h')
+    return winner
   })
-}
-
-const inOrder =
-  (...names: string[]): Options['steps'] =>
-  (steps) => {
-    for (const name of names) steps.local(name, nothing)
-  }
-
-test('P1: after steps are reordered, the remaining ones run in the new order', async () => {
-  const run = await begin(inOrder('a', 'b', 'c'))
+  assert.deepEqual(await run.completeWith('pending', 'ok'), ['a'])
   await run.completeWith('ok')
-  run.workflow = declare(inOrder('c', 'b', 'a'))
-  await run.claim()
+  await run.claim(HOUR_MS)
 
-  assert.deepEqual(await run.succeed(), ['c', 'b'])
+  assert.equal(run.result, 'b')
 })
 
-type Steps = Parameters<Options['steps']>[0]
+test('a longer timeout applies to a run, and outlasts a rollback', async () => {
+  const run = await begin(after, { timeout: '1h' })
+  await run.deploy(after, { timeout: '3h' })
+  await run.deploy(after, { timeout: '1h' })
 
-/**
- * Declares local steps from a text such as `a? g( b c ) p!`. `?` marks a step whose condition is
- * false, and `!` the pivot. `g(` begins a group, `loop(` two iterations, and `both(` two branches.
- */
-function parse(text: string) {
-  const add = (steps: Steps, words: string[]): void => {
-    for (let word = words.shift(); word && word !== ')' && word !== '|'; word = words.shift()) {
-      const name = word.replace(/\W+$/, '')
-      const options = word.includes('?') ? { if: () => false } : {}
-      // The nested builders lack only the pivot.
-      const nested = (inner: unknown): void => add(inner as Steps, words)
-      if (name === 'loop') steps.each(name, { items: () => [1, 2], max: 2 }, nested)
-      else if (name === 'both') steps.parallel(name, [nested, nested])
-      else if (word.endsWith('(')) steps.group(name, { if: () => true, ...options }, nested)
-      else if (word.endsWith('!')) steps.localPivot(name, nothing)
-      else steps.local(name, nothing, options)
-    }
-  }
-  return declare((steps) => add(steps, text.split(' ')))
-}
-
-for (const [before, at, after, expected] of [
-  ['a w b', 'w', 'x a y w z b', 'w z b'],
-  ['a? w p! b', 'w', 'w q! a? b', 'w q b'],
-  ['a w p!', 'w', 'w x a p!', 'w x p'],
-  ['a? w p!', 'w', 'w a!', 'w a'],
-  ['a? w', 'w', 'w g( a )', 'w a'],
-  ['a? w', 'w', 'x a w', 'w'],
-  ['a w b', 'w', 'x b y a w', 'x b y w'],
-  ['a w b', 'w', 'g( b ) a w', 'b w'],
-  ['a w b', 'w', 'x a w c', 'w c'],
-  ['g?( a ) w', 'w', 'h( a ) w', 'w'],
-  ['g?( a ) w b', 'w', 'g( a b ) w', 'a b w'],
-  ['g( a w ) b', 'w', 'x g( y w z a ) b', 'w z b'],
-  ['both( a w | b? )', 'w', 'both( x w y a | b? )', 'w y'],
-  ['loop( a w )', 'w[0]', 'loop( x w y a )', 'w[0] y[0] x[1] w[1] y[1] a[1]'],
-  ['loop( a? w )', 'w[1]', 'loop( b? x w y )', 'w[1] y[1]'],
-  ['a w b', 'w', 'a c w', /'b' was removed, or renamed to 'c'/],
-  ['g( a ) w b', 'w', 'g( a c ) w', /'b' was removed, or renamed to 'c'/],
-  ['g( a ) w b', 'w', 'g( a b ) w', /'b' was moved into 'g'/],
-  ['g( a ) w', 'w', 'w g( a x )', /'x' was added to 'g'/],
-  ['loop( w ) b', 'w[1]', 'loop( w b )', /'b' was moved into 'loop'/],
-] as const) {
-  test(`a workflow at ${at} of "${before}" continues on "${after}" with ${String(expected)}`, async () => {
-    const run = new PlannedWorkflow(parse(before))
-    await run.claim()
-    while (run.actions[0] !== at) await run.completeWith('ok')
-
-    const problem = await run.deploy(parse(after))
-
-    if (typeof expected === 'string')
-      assert.equal(problem ?? (await run.succeed()).join(' '), expected)
-    else assert.match(problem ?? '', expected)
-  })
-}
-
-test('a longer timeout applies to a running workflow, and outlasts a rollback', async () => {
-  const run = await begin(inOrder('a'), { timeout: '1h' })
-  const first = run.workflow
-  await run.deploy(declare(inOrder('a'), { timeout: '3h' }))
-  await run.deploy(first)
-
-  assert.deepEqual(await run.claim(2 * HOUR_MS), ['a'])
+  assert.deepEqual(await run.claim(2 * HOUR_MS), ['after'])
   await run.claim(3 * HOUR_MS)
-  assert.match(run.progress.failure?.message ?? '', /is 10800000 ms/)
+  assert.match(run.failure?.message ?? '', /is 10800000 ms/)
+})
+
+test('cycles that events have started early do not postpone a later one', async () => {
+  const run = new PlannedRun(declare((w) => w.again({ id: 't1' })))
+  run.journal.setHeader({ cycle: 1, startedAtMs: 1_000 })
+  await run.claim(10)
+
+  assert.deepEqual([run.next.kind, run.wakeAtMs], ['again', 1_010])
 })
 
 const mixed = declare(
-  (steps) =>
-    steps
-      .local('open', nothing, { compensate: nothing })
-      .parallel('both', [
-        (branch) => branch.call('a', rooms.reserve, reserve).sleep('rest', '1h'),
-        (branch) =>
-          branch.each('loop', { items: () => [1, 2], max: 2 }, (loop) =>
-            loop.call('c', rooms.charge, charge),
-          ),
-      ])
-      .pivot('pivot', rooms.charge, { input })
-      .call('after', rooms.confirm, { input }),
+  async (w) => {
+    await w.transaction('open', nothing, { compensate: nothing })
+    const [, optional] = await Promise.all([
+      reserve(w, 'a').then(() => w.sleep('rest', '1h')),
+      Promise.allSettled([reserve(w, 'maybe:0'), charge(w, 'maybe:1')]),
+      charge(w, 'c:0').then(() => charge(w, 'c:1')),
+      w.step('mail', nothing, { compensate: nothing }),
+      w.transaction('note', nothing, { compensate: nothing }),
+    ])
+    const taken = await pivot(w, 'pivot:0').then(
+      () => 'pivot:0',
+      () => pivot(w, 'pivot:1').then(() => 'pivot:1'),
+    )
+    await after(w)
+    return [
+      taken,
+      ...optional.flatMap(({ status }, n) => (status === 'fulfilled' ? `maybe:${n}` : [])),
+    ]
+  },
   { retry: { maxAttempts: 3 } },
 )
 
 /** Runs `mixed` with random faults. Returns the steps that may still have an effect at the end. */
-async function runWithFaults(run: PlannedWorkflow, random: (below: number) => number) {
-  const effects = new Set<string>()
+async function runWithFaults(run: PlannedRun, random: (below: number) => number) {
+  const [effects, closed] = [new Set<string>(), new Set<string>()]
   await run.claim()
-  while (!run.plan.isFinished) {
-    if (random(25) === 0) run.cancelReason = 'canceled'
-    if (random(40) === 0) run.nowMs += 24 * HOUR_MS
-    const isCrash = run.actions.length === 0 || random(8) === 0
-    const outcomes = run.plan.actions.map(({ step, path, isCompensation }): Outcome => {
-      assert.ok(!(isCompensation && effects.has('pivot')), 'P4: the pivot may have taken effect')
-      const drawn = (['refused', 'failed', 'unknown', 'unknown'] as const)[random(12)] ?? 'ok'
-      const outcome = drawn === 'refused' && (isCompensation || path === 'after') ? 'ok' : drawn
-      const mayApply = step.kind === 'call' && (isCrash || outcome === 'unknown')
-      if (!isCompensation && (mayApply || (!isCrash && outcome === 'ok'))) effects.add(path)
-      if (!isCrash && outcome === (isCompensation ? 'ok' : 'refused')) effects.delete(path)
-      return outcome
-    })
-    await (isCrash
-      ? run.claim(Math.max(run.nowMs, run.plan.wakeAtMs))
-      : run.completeWith(...outcomes))
+  for (let rounds = 0; !run.isFinished; rounds += 1) {
+    assert.ok(rounds < 200 && run.parkedReason === '', `the run is stuck: ${run.parkedReason}`)
+    if (random(40) === 0) run.cancelReason = 'canceled'
+    if (random(60) === 0) run.nowMs += 24 * HOUR_MS
+    const isIdle = run.pending.length === 0
+    const isCrash = isIdle || random(8) === 0
+    const outcomes = run.pending.map(
+      ({ entry: { name, kind, isPivot }, isCompensation }): Outcome => {
+        const isCommitted = effects.has('pivot:0') || effects.has('pivot:1')
+        assert.ok(!(isCompensation && isCommitted), 'P4: the pivot may have taken effect')
+        assert.ok(isPivot !== true || run.pending.length === 1, 'P4: the pivot runs alone')
+        assert.ok(!closed.has(`${name} ${isCompensation}`), `'${name}' is repeated`)
+        let outcome: Outcome =
+          (['refused', 'failed', 'unknown', 'unknown', 'pending'] as const)[random(14)] ?? 'ok'
+        if (outcome === 'refused' && (isCompensation || name === 'after' || kind !== 'call'))
+          outcome = 'ok'
+        if (outcome === 'unknown' && kind === 'transaction') outcome = 'failed'
+        const mayApply = kind === 'step' || (kind === 'call' && (isCrash || outcome === 'unknown'))
+        if (!isCompensation && (mayApply || (!isCrash && outcome === 'ok'))) effects.add(name)
+        if (!isCrash && outcome === (isCompensation ? 'ok' : 'refused')) effects.delete(name)
+        if (!isCrash && outcome === 'ok')
+          closed.add(`${name} false`).add(`${name} ${isCompensation}`)
+        return outcome
+      },
+    )
+    await (isCrash ? run.claim(isIdle ? run.wakeAtMs : run.nowMs) : run.completeWith(...outcomes))
   }
   return [...effects].toSorted()
 }
 
-test('with random faults, either every step takes effect or none remains in effect', async () => {
+test('with random faults, either every step that the function saw succeed is in effect, or none', async () => {
   let seed = 1
   const random = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below
   const endings = new Set<string>()
   for (let runs = 0; runs < 500; runs += 1) {
-    const run = new PlannedWorkflow(mixed)
+    const run = new PlannedRun(mixed)
     const effects = await runWithFaults(run, random)
-    const { failure } = run.progress
-    assert.deepEqual(effects, failure ? [] : ['a', 'after', 'c[0]', 'c[1]', 'open', 'pivot'])
-    endings.add(failure?.reason ?? 'completed')
+    const all = ['open', 'a', 'c:0', 'c:1', 'mail', 'note', 'after'].concat(run.result as string[])
+    assert.deepEqual(effects, run.failure ? [] : all.toSorted())
+    endings.add(run.failure?.reason ?? 'completed')
   }
 
   assert.deepEqual([...endings].toSorted(), [

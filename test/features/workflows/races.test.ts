@@ -1,5 +1,5 @@
 /**
- * Tests the races of a workflow on PostgreSQL. Each test stops one party at the critical point, so that
+ * Tests the races of a run on PostgreSQL. Each test stops one party at the critical point, so that
  * the order of events does not depend on timing.
  */
 import assert from 'node:assert/strict'
@@ -7,54 +7,55 @@ import { describe, test } from 'node:test'
 import type { Connection } from '../../../packages/holdfast/src/db/index.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { showWorkflow } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,
+  decisions,
   defaults,
   eventually,
   Gate,
-  hotel,
   log,
   rooms,
-  WorkflowRig,
   trips,
+  undoable,
+  WorkflowRig,
 } from './rig.ts'
-
-const input = ({ id }: { readonly id: string }) => ({ item: id })
 
 const booking = workflow(trips, database, {
   ...defaults,
-  steps: (steps) =>
-    steps
-      .call('reserve', rooms.reserve, { input, compensate: rooms.release })
-      .pivot('charge', rooms.charge, { input }),
+  timeout: '1h',
+  async run(w, { id }) {
+    await w.call('reserve', rooms.reserve, { item: id }, undoable)
+    await w.call('charge', rooms.charge, { item: id }, { pivot: true })
+  },
 })
 
 function waiting(timeout: '1h' | '1ms') {
   return workflow(trips, database, {
     ...defaults,
-    steps: (steps) =>
-      steps
-        .waitFor('review', hotel.approved, {
-          id: (event) => event.tripId,
-          save: () => ({ note: 'approved' }),
-          timeout,
-          onTimeout: () => ({ note: 'timed out' }),
-        })
-        .local('record', ({ tx, state }) => log(tx, `${state.note}`)),
+    events: decisions,
+    async run(w) {
+      const note = (await w.wait('review', 'approved', { timeout }))?.type ?? 'timed out'
+      await w.transaction('record', ({ tx }) => log(tx, note))
+      return note
+    },
   })
 }
 
-/** Declares a workflow whose second step, which can be the pivot, stops at the gate once. */
-function gated(gate: Gate, kind: 'local' | 'localPivot' = 'local', isLast = true) {
+/** Declares a workflow whose second transaction, which can be the pivot, stops at the gate once. */
+function gated(gate: Gate, kind: 'transaction' | 'pivot' = 'transaction', isLast = true) {
   return workflow(trips, database, {
     ...defaults,
-    steps: (steps) => {
-      steps.local('open', ({ tx }) => log(tx, 'open'), { compensate: ({ tx }) => log(tx, 'close') })
-      steps[kind]('ship', ({ tx }) => log(tx, 'ship').then(() => gate.pass()), { timeout: '60s' })
-      if (!isLast) steps.local('bill', ({ tx }) => log(tx, 'bill'))
+    async run(w) {
+      await w.transaction('open', ({ tx }) => log(tx, 'open'), {
+        compensate: ({ tx }) => log(tx, 'close'),
+      })
+      await w.transaction('ship', ({ tx }) => log(tx, 'ship').then(() => gate.pass()), {
+        timeout: '60s',
+        ...(kind === 'pivot' && { pivot: true }),
+      })
+      if (!isLast) await w.transaction('bill', ({ tx }) => log(tx, 'bill'))
     },
   })
 }
@@ -68,13 +69,13 @@ function intercepting(around: <T>(text: string, send: () => Promise<T>) => Promi
   })
 }
 
-const isCheckpoint = (text: string): boolean => text.includes('set (status,')
+const isSave = (text: string): boolean => text.includes('job.checkpoint::text =')
 
-/** Returns a rig whose only instance stops at the gate before its first checkpoint. */
-async function openStoppingAtCheckpoint(gate: Gate, declared: ReturnType<typeof waiting>) {
+/** Returns a rig whose only instance stops at the gate before its first save. */
+async function openStoppingAtSave(gate: Gate, declared: ReturnType<typeof waiting>) {
   const rig = await WorkflowRig.openWithoutWorker(postgres)
   const wrap = intercepting(async (text, send) => {
-    if (isCheckpoint(text)) await gate.pass()
+    if (isSave(text)) await gate.pass()
     return send()
   })
   return { rig, instance: await rig.addInstance([declared], { wrap }) }
@@ -95,7 +96,7 @@ describe('a stale worker', { concurrency: 4 }, () => {
     await rig.firstInstance.drain()
 
     assert.deepEqual(await rig.lines('hotel'), [])
-    assert.equal(rig.count('claim-lost'), 1)
+    assert.equal(rig.count('lease-lost'), 1)
   })
 
   test('a stale worker that learns of a success does not send the next call', async () => {
@@ -114,22 +115,22 @@ describe('a stale worker', { concurrency: 4 }, () => {
     await release.reached
 
     response.open()
-    await eventually(() => rig.count('claim-lost') === 1)
+    await eventually(() => rig.count('lease-lost') === 1)
     release.open()
 
     assert.equal((await rig.until(booking, 't1')).status, 'compensated')
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
   })
 
-  test('R2: a stale worker cannot commit a local step after the workflow was compensated', async () => {
+  test('S1: a stale worker cannot commit a transaction after the run was compensated', async () => {
     const gate = new Gate()
     const declared = workflow(trips, database, {
       ...defaults,
-      steps: (steps) =>
-        steps.local(
+      run: (w) =>
+        w.transaction(
           'ship',
-          async ({ tx, abort }) => {
-            if (rig.count('step-started') > 1) return abort('gaveUp')
+          async ({ tx }) => {
+            if (rig.count('step-started') > 1) w.abort('gaveUp')
             await log(tx, 'ship')
             return gate.pass()
           },
@@ -151,7 +152,7 @@ describe('a stale worker', { concurrency: 4 }, () => {
     assert.equal((await rig.until(declared, 't1')).status, 'compensated')
   })
 
-  test('a local step that hangs is run by another worker, and commits once', async () => {
+  test('a transaction that hangs is run by another worker, and commits once', async () => {
     const gate = new Gate()
     const declared = gated(gate)
     await using rig = await WorkflowRig.open(postgres, declared)
@@ -169,10 +170,10 @@ describe('a stale worker', { concurrency: 4 }, () => {
 })
 
 describe('an event', { concurrency: 4 }, () => {
-  test('R3: an event that arrives while the workflow is being suspended wakes it', async () => {
+  test('S3: an event that arrives while the run is being suspended wakes it', async () => {
     const gate = new Gate()
     const declared = waiting('1h')
-    const opened = await openStoppingAtCheckpoint(gate, declared)
+    const opened = await openStoppingAtSave(gate, declared)
     await using rig = opened.rig
     using _ = gate
     await rig.start(declared, { id: 't1' }, opened.instance)
@@ -180,17 +181,17 @@ describe('an event', { concurrency: 4 }, () => {
     assert.equal(await rig.deliver('approved', 't1', opened.instance), 204)
     gate.open()
 
-    assert.equal((await rig.until(declared, 't1')).state.note, 'approved')
+    assert.equal((await rig.until(declared, 't1')).result, 'approved')
   })
 
-  test('R3: an event that commits before the timeout is saved wins', async () => {
+  test('S3: an event that commits before the timeout is saved wins', async () => {
     const gate = new Gate()
     const declared = waiting('1ms')
     await using rig = await WorkflowRig.openWithoutWorker(postgres)
     using _ = gate
-    let checkpoints = 0
+    let saves = 0
     const wrap = intercepting(async (text, send) => {
-      if (isCheckpoint(text) && (checkpoints += 1) === 2) await gate.pass()
+      if (isSave(text) && (saves += 1) === 2) await gate.pass()
       return send()
     })
     const instance = await rig.addInstance([declared], { wrap })
@@ -211,12 +212,12 @@ describe('an event', { concurrency: 4 }, () => {
 
     assert.equal(await rig.deliver('approved', 't1'), 204)
 
-    const { status, unconsumedEvents } = await showWorkflow(rig.trips, 'trip', 't1')
-    assert.deepEqual([status, unconsumedEvents], ['completed', 1])
-    assert.deepEqual([await rig.lines('trips'), rig.count('signal-unmatched')], [['timed out'], 1])
+    const { status, events } = await rig.show('t1')
+    assert.deepEqual([status, events], ['completed', 1])
+    assert.deepEqual([await rig.lines('trips'), rig.count('event-unmatched')], [['timed out'], 1])
   })
 
-  test('C2: an event that arrives during the transaction that starts the workflow reaches it', async () => {
+  test('C2: an event that arrives during the transaction that starts the run reaches it', async () => {
     const declared = waiting('1h')
     await using rig = await WorkflowRig.open(postgres, declared)
     const blocked = `select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()`
@@ -233,17 +234,7 @@ describe('an event', { concurrency: 4 }, () => {
     // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.
     if ((await delivery) !== 204) await rig.deliver('approved', 't1')
 
-    assert.equal((await rig.until(declared, 't1')).state.note, 'approved')
-  })
-
-  test('events for a workflow that never starts are bounded', async () => {
-    await using rig = await WorkflowRig.open(postgres, waiting('1h'))
-    for (let count = 0; count < 101; count += 1)
-      assert.equal(await rig.deliver('approved', 'x'), 204)
-
-    const { status, unconsumedEvents, droppedEvents } = await showWorkflow(rig.trips, 'trip', 'x')
-    assert.deepEqual([status, unconsumedEvents, droppedEvents], ['unmatched', 100, 1])
-    assert.equal(rig.count('signal-dropped'), 1)
+    assert.equal((await rig.until(declared, 't1')).result, 'approved')
   })
 })
 
@@ -260,9 +251,9 @@ describe('the pivot', { concurrency: 4 }, () => {
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
   })
 
-  test('a cancellation during a local pivot rolls the pivot back', async () => {
+  test('a cancellation during a pivot transaction rolls the pivot back', async () => {
     const gate = new Gate()
-    const declared = gated(gate, 'localPivot')
+    const declared = gated(gate, 'pivot')
     await using rig = await WorkflowRig.open(postgres, declared)
     using _ = gate
     await rig.start(declared, { id: 't1' })
@@ -280,8 +271,11 @@ describe('the pivot', { concurrency: 4 }, () => {
     await rig.start(booking, { id: 't1' })
     await call.reached
     assert.equal(await rig.cancel(booking, 't1'), 'pending')
-    await rig.expireClaims()
     // The start time is part of each key, so the test shortens the timeout instead of moving it.
+    await rig.trips.query(
+      `update hf.job set checkpoint = (checkpoint::jsonb || '{"timeoutMs":1}')::json`,
+    )
+    await rig.expireClaims()
     const drained = rig.firstInstance.drain()
     const next = await rig.addInstance([{ ...booking, timeoutMs: 1 }])
     assert.equal((await rig.until(booking, 't1')).status, 'completed')
@@ -293,18 +287,18 @@ describe('the pivot', { concurrency: 4 }, () => {
   })
 })
 
-describe('U3: a local step', { concurrency: 4 }, () => {
+describe('U3: a transaction', { concurrency: 4 }, () => {
   for (const [kind, isLast, rival, expected] of [
-    ['local', true, 'timeout', ['open', 'ship']],
-    ['local', false, 'timeout', ['open', 'close']],
-    ['local', true, 'canceled', ['open', 'close']],
-    ['local', false, 'canceled', ['open', 'close']],
-    ['localPivot', true, 'timeout', ['open', 'ship']],
-    ['localPivot', false, 'timeout', ['open', 'ship', 'bill']],
-    ['localPivot', false, 'canceled', ['open', 'close']],
+    ['transaction', true, 'timeout', ['open', 'ship']],
+    ['transaction', false, 'timeout', ['open', 'close']],
+    ['transaction', true, 'canceled', ['open', 'close']],
+    ['transaction', false, 'canceled', ['open', 'close']],
+    ['pivot', true, 'timeout', ['open', 'ship']],
+    ['pivot', false, 'timeout', ['open', 'ship', 'bill']],
+    ['pivot', false, 'canceled', ['open', 'close']],
   ] as const) {
     const commits = expected[1] === 'ship'
-    test(`${rival} during a ${kind} step that is ${isLast ? '' : 'not '}the last ${commits ? 'lets it commit' : 'rolls it back'}`, async () => {
+    test(`${rival} during a ${kind} that is ${isLast ? '' : 'not '}the last step ${commits ? 'lets it commit' : 'rolls it back'}`, async () => {
       const gate = new Gate()
       const declared = { ...gated(gate, kind, isLast), timeoutMs: 30_000 }
       let skippedMs = 0
@@ -329,31 +323,69 @@ describe('U3: a local step', { concurrency: 4 }, () => {
 
 describe('a failing database or clock', { concurrency: 4 }, () => {
   for (const isApplied of [true, false]) {
-    test(`U2: a local step commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
+    test(`U2: a transaction commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
       const gate = new Gate()
       gate.open()
       const declared = gated(gate)
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       let phase = 'waiting'
       const wrap = intercepting(async (text, send) => {
-        if (phase === 'waiting' && text.includes('assert_workflow_saved(exists')) phase = 'saving'
+        if (phase === 'waiting' && text.includes('assert_job_held(exists')) phase = 'saving'
         if (phase !== 'saving' || !/^commit/i.test(text)) return send()
         phase = 'lost'
         if (isApplied) await send()
         throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the connection was lost' })
       })
       await rig.start(declared, { id: 't1' }, await rig.addInstance([declared], { wrap }))
-      await eventually(() =>
-        rig.telemetry.some((each) => each.type === 'error' && each.code === 'HF_DB_COMMIT_UNKNOWN'),
-      )
-      await rig.expireClaims()
       await rig.until(declared, 't1')
 
-      assert.deepEqual(await rig.lines('trips'), ['open', 'ship'])
+      assert.deepEqual([phase, await rig.lines('trips')], ['lost', ['open', 'ship']])
     })
   }
 
-  test("R1: timers follow the database's clock, even if the worker's is a day off", async () => {
+  test('U4: a step is not repeated if the response to the save of its result is lost', async () => {
+    const ran: string[] = []
+    const declared = workflow(trips, database, {
+      ...defaults,
+      async run(w) {
+        for (const name of ['a', 'b']) await w.step(name, () => ran.push(name))
+      },
+    })
+    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    let lost = 0
+    const wrap = intercepting(async (text, send) => {
+      const result = await send()
+      if (!isSave(text) || ran.length !== 1 || (lost += 1) > 2) return result
+      throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the connection was lost' })
+    })
+    await rig.start(declared, { id: 't1' }, await rig.addInstance([declared], { wrap }))
+    await rig.until(declared, 't1')
+
+    assert.deepEqual([ran, lost, rig.count('lease-lost')], [['a', 'b'], 3, 0])
+  })
+
+  test('a transaction that conflicts at its commit is repeated with the variables that it first saw', async () => {
+    let attempts = 0
+    const declared = workflow(trips, database, {
+      ...defaults,
+      async run(w) {
+        let cents = 500
+        await w.transaction('pay', async ({ tx }) => {
+          await log(tx, `pay ${cents}`)
+          if ((attempts += 1) === 1)
+            tx.defer(`do $$ begin raise exception using errcode = '40001'; end $$`)
+        })
+        cents = 0
+      },
+    })
+    await using rig = await WorkflowRig.open(postgres, declared)
+    await rig.start(declared, { id: 't1' })
+    await rig.until(declared, 't1')
+
+    assert.deepEqual([attempts, await rig.lines('trips')], [2, ['pay 500']])
+  })
+
+  test("timers follow the database's clock, even if the worker's is a day off", async () => {
     const declared = waiting('1h')
     await using rig = await WorkflowRig.openWithoutWorker(postgres)
     for (const [id, skewMs] of [
@@ -364,11 +396,11 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
       const clock = { monotonicMs: () => nodeClock.monotonicMs(), wallMs }
       const instance = await rig.addInstance([declared], { world: { clock } })
       await rig.start(declared, { id }, instance)
-      await eventually(async () => (await showWorkflow(rig.trips, 'trip', id)).progress?.steps[0])
+      await rig.untilWaiting(id, 'review')
       await instance.drain()
 
-      const { progress, startedAtMs } = await showWorkflow(rig.trips, 'trip', id)
-      const dueInMs = (progress?.steps[0]?.dueAtMs ?? 0) - startedAtMs
+      const { entries, startedAtMs } = await rig.show(id)
+      const dueInMs = (entries[0]?.dueAtMs ?? 0) - startedAtMs
       assert.ok(dueInMs >= 3_600_000 && dueInMs < 7_200_000, `due in ${dueInMs} ms`)
     }
   })

@@ -1,41 +1,53 @@
 /**
- * Tests how running workflows survive releases that change them.
+ * Tests how runs survive deploys, on PostgreSQL. `deploy-changes.test.ts` tests which changes fit a run.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import * as v from 'valibot'
 import { z } from 'zod'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
-import {
-  getWorkflow,
-  retryWorkflow,
-  setWorkflowPaused,
-  showWorkflow,
-} from '../../../packages/holdfast/src/features/workflows/index.ts'
-import { definitionOf } from '../../../packages/holdfast/src/features/workflows/releases.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, hotel, log, WorkflowRig, trips } from './rig.ts'
+import {
+  database,
+  decisions,
+  defaults,
+  eventually,
+  log,
+  type Steps,
+  trips,
+  WorkflowRig,
+} from './rig.ts'
 
-const wait = { id: ({ tripId }: { readonly tripId: string }) => tripId, timeout: '1h' } as const
-const operator = { actor: 'ann' }
+/** Logs its name and the release. */
+const step = (w: Steps, name: string, label: string) =>
+  w.transaction(name, ({ tx }) => log(tx, `${w.id} ${name} ${label}`), { compensate: () => {} })
+const wait = (w: Steps) => w.wait('wait', 'approved', { timeout: '1h' })
 
-/** Declares a release whose steps log their name and the release. `wait` waits for an event. */
-function release(label: string, names: readonly string[], hasCompensations = true) {
+/** A release is recognized by the text of `run`, so each has its own function. */
+function release(run: (w: Steps) => Promise<unknown>, options: object = {}) {
   return workflow(trips, database, {
     ...defaults,
-    steps: (steps) => {
-      for (const name of names) {
-        const options = hasCompensations ? { compensate: () => {} } : {}
-        if (name === 'wait') steps.waitFor(name, hotel.approved, wait)
-        else steps.local(name, ({ tx, id }) => log(tx, `${id} ${name} ${label}`), options)
-      }
-    },
+    events: decisions,
+    timeout: '24h',
+    ...options,
+    run,
   })
 }
 
-const first = release('v1', ['a', 'wait', 'b'])
+const first = release(async (w) => {
+  await step(w, 'a', 'v1')
+  await wait(w)
+  await step(w, 'b', 'v1')
+})
 
-/** Opens a rig in which the workflow `t1` of the first release waits for its event. */
+/** It adds `new` and removes `a`. */
+const guarded = release(async (w) => {
+  if (w.since('add-new')) await step(w, 'new', 'v2')
+  if (!w.since('remove-a')) await step(w, 'a', 'v2')
+  await wait(w)
+  await step(w, 'b', 'v2')
+})
+
+/** Opens a rig in which the run `t1` of the first release waits for its event. */
 async function openWaiting(): Promise<WorkflowRig> {
   const rig = await WorkflowRig.open(postgres, first)
   await rig.start(first, { id: 't1' })
@@ -43,217 +55,147 @@ async function openWaiting(): Promise<WorkflowRig> {
   return rig
 }
 
-async function expireHeartbeats(rig: WorkflowRig): Promise<void> {
-  await rig.trips.query(
-    `update hf.workflow_definition set last_seen_at = now() - interval '1 hour'`,
-  )
-}
-
 async function replaceFirstRelease(rig: WorkflowRig, next: Workflow) {
   await rig.firstInstance.drain()
-  await expireHeartbeats(rig)
   return rig.addInstance([next])
 }
 
-function refusal(message: RegExp): object {
-  return { code: 'HF_WORKFLOW_RELEASE_REFUSED', message }
+function untilStuck(rig: WorkflowRig, id: string): Promise<string> {
+  return eventually(async () => (await rig.show(id)).stuckReason ?? undefined)
 }
 
-function withState(state: Workflow['state']): Workflow {
-  return { ...first, state }
-}
-
-/** The hash of a definition cannot see into a lazy schema. */
-function withLazyLines(fields: v.ObjectEntries): Workflow {
-  return withState(v.object({ id: v.string(), lines: v.array(v.lazy(() => v.object(fields))) }))
-}
-
-const renamedState = {
-  ...defaults,
-  state: z.object({ id: z.string(), count: z.number() }),
-} as const
+const renamedInput = { input: z.object({ id: z.string(), count: z.number() }) }
 
 describe('releases', { concurrency: 4 }, () => {
-  test('an added step runs unless the workflow has passed it', async () => {
+  test("a release can change a step's body, and add steps ahead of a run", async () => {
     await using rig = await openWaiting()
-    const next = release('v2', ['early', 'a', 'wait', 'late', 'b'])
+    const next = release(async (w) => {
+      await step(w, 'a', 'v2')
+      await wait(w)
+      await step(w, 'late', 'v2')
+      await step(w, 'b', 'v2')
+    })
     await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
     await rig.until(next, 't1')
 
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
   })
 
-  test('an added step runs if it follows the wait, even if a finished step now follows it', async () => {
-    await using rig = await openWaiting()
-    const next = release('v2', ['wait', 'late', 'a', 'b'])
-    await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
-    await rig.until(next, 't1')
-
-    assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
-  })
-
-  test('a release with a shorter timeout does not compensate a workflow that started before it', async () => {
+  test('a release with a shorter timeout does not compensate a run that started before it', async () => {
     await using rig = await WorkflowRig.openWithoutWorker(postgres)
     await rig.insert(first, { id: 't1' })
-    await rig.trips.query(`update hf.workflow set started_at = now() - interval '3 hours'`)
+    await rig.trips.query(`update hf.job set enqueued_at = now() - interval '3 hours'`)
     await rig.deliver('approved', 't1', await rig.addInstance([{ ...first, timeoutMs: 7_200_000 }]))
 
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })
 
-  test('V2: a release that running workflows cannot continue on is refused, with the reason', async () => {
+  test('V2: a new release that a run does not fit is refused with the reason, until the run has ended', async () => {
     await using rig = await openWaiting()
-    const steps = ['a', 'wait', 'b']
-    for (const [workflows, reason] of [
-      [[release('v2', ['wait', 'b'])], /step 'a' was removed or renamed .*'t1'/],
-      [[release('v2', steps, false)], /step 'a' was changed/],
-      [[release('v2', ['a', 'c', 'wait'])], /ID 't1'.*'b' was removed, or renamed to 'c'/],
-      [[], /does not declare it/],
-      [[{ ...first, version: 2 }], /no upcaster for state version 1/],
-      [[{ ...first, state: renamedState.state }], /ID 't1'.*does not match its schema/],
-      [[withState(z.object({ id: z.string() }))], /the field 'n', which the schema would drop/],
+    const withoutA = release(wait)
+    const same = (w: Steps) => step(w, 'a', 'v2').then(() => wait(w))
+    const result = z.object({ room: z.string() })
+    for (const [next, message] of [
+      [withoutA, /1 of 1 checked runs .* ID 't1'. The run has the step 'a'/],
+      [
+        release((w) => w.transaction('a', () => {}).then(() => wait(w))),
+        /'a' has lost or changed its `compensate`/,
+      ],
+      [
+        release((w) => w.transaction('a', () => ({ room: '' }), { result, compensate() {} })),
+        /does not match `result`/,
+      ],
+      [release(same, { name: 'other' }), /not in the service's `workflows`/],
+      [release(same, renamedInput), /ID 't1'.*does not match its schema/],
     ] as const)
-      await assert.rejects(rig.addInstance(workflows), refusal(reason))
+      await assert.rejects(rig.addInstance([next]), {
+        code: 'HF_WORKFLOW_RELEASE_REFUSED',
+        message,
+      })
 
     await rig.deliver('approved', 't1')
     assert.equal((await rig.until(first, 't1')).status, 'completed')
-    await rig.addInstance([])
+    await rig.addInstance([withoutA])
   })
 
-  test('V3, V4: releases run side by side, and the older one hands a workflow over at a removed step', async () => {
+  test('with `since`, releases run side by side, and each run keeps the steps that it began with', async () => {
     await using rig = await openWaiting()
-    const next = release('v2', ['a', 'wait', 'c'])
-    const second = await rig.addInstance([next])
-    await rig.start(next, { id: 't2' }, second)
-    await rig.deliver('approved', 't1', second)
-    await rig.deliver('approved', 't2', rig.firstInstance)
-    await Promise.all([rig.until(first, 't1'), rig.until(next, 't2')])
+    const second = await rig.addInstance([guarded])
+    const ids = ['t1', 't2', 't3', 't4', 't5']
+    const instanceOf = (index: number) => (index % 2 === 0 ? second : rig.firstInstance)
+    for (const [index, id] of ids.entries()) {
+      if (index > 0) await rig.start(index % 2 === 0 ? guarded : first, { id }, instanceOf(index))
+      await rig.untilWaiting(id, 'wait')
+    }
+    for (const id of ids)
+      await rig.deliver('approved', id, id === 't1' ? second : rig.firstInstance)
+    for (const id of ids) await rig.until(first, id)
 
-    const lines = (await rig.lines('trips')).toSorted()
-    assert.deepEqual(lines, ['t1 a v1', 't1 c v2', 't2 a v2', 't2 c v2'])
+    const lines = await rig.lines('trips')
+    for (const id of ids)
+      assert.match(
+        lines
+          .filter((line) => line.startsWith(id))
+          .join()
+          .replaceAll(`${id} `, ''),
+        /^(a v1,b v[12]|new v2,b v2)$/,
+      )
   })
 
-  const withNewStep = release('v2', ['a', 'new', 'wait', 'b'])
+  const other = release(wait, { name: 'other' })
 
   for (const [lacks, workflows, reason] of [
-    ['a step', [first], /cannot continue the workflow: step 'new' was removed/],
-    ['the workflow', [], /cannot continue the workflow: it does not declare it/],
+    ['a step', [first], /cannot continue the run. The run has the step 'since add-new'/],
+    ['the workflow', [other], /cannot continue the run. The workflow is not in/],
   ] as const) {
-    test(`an accepted rollback that lacks ${lacks} lists a waiting workflow as stuck, and can restart`, async () => {
+    test(`V1, V3: a rollback that lacks ${lacks} starts, and parks a run until a release fits`, async () => {
       await using rig = await WorkflowRig.open(postgres, ...workflows)
-      await rig.firstInstance.drain()
-      const second = await rig.addInstance([withNewStep])
-      await rig.start(withNewStep, { id: 't2' }, second)
+      const second = await replaceFirstRelease(rig, guarded)
+      await rig.start(guarded, { id: 't2' }, second)
       await rig.untilWaiting('t2', 'wait')
-      const rollback = await rig.addInstance(workflows)
       await second.drain()
-      await expireHeartbeats(rig)
 
-      const { stuckReason } = await rig.until(
-        first,
-        't2',
-        (found) => found.stuckReason !== undefined,
-      )
-      assert.match(stuckReason ?? '', reason)
+      const rollback = await rig.addInstance(workflows)
+      assert.match(await untilStuck(rig, 't2'), reason)
       await rollback.drain()
-      await expireHeartbeats(rig)
       await (await rig.addInstance(workflows)).drain()
 
-      await rig.deliver('approved', 't2', await rig.addInstance([withNewStep]))
-      assert.equal((await rig.until(first, 't2')).stuckReason, undefined)
+      await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
+      assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)
+      assert.deepEqual(await rig.lines('trips'), ['t2 new v2', 't2 b v2'])
     })
   }
 
-  test('V2: the previous release can start after the newer release has stopped', async () => {
-    await using rig = await WorkflowRig.open(postgres, first)
-    const second = await rig.addInstance([withNewStep])
-    await rig.firstInstance.drain()
-    await rig.start(withNewStep, { id: 't2' }, second)
-    await rig.untilWaiting('t2', 'wait')
-    await second.drain()
-    await expireHeartbeats(rig)
-
-    await rig.addInstance([first])
-    await rig.until(first, 't2', ({ stuckReason }) => stuckReason !== undefined)
-  })
-
-  const line = { cents: v.number() }
-  const lineWithDiscount = { ...line, discount: v.optional(v.number()) }
-
-  test('schemas without a JSON Schema have different definitions if their fields differ', () => {
-    const hashes = [line, { ...line }, lineWithDiscount].map(
-      (fields) => definitionOf(withState(v.object({ lines: v.array(v.object(fields)) }))).hash,
-    )
-
-    assert.deepEqual([hashes[0] === hashes[1], hashes[0] === hashes[2]], [true, false])
-  })
-
-  test('a release leaves a workflow alone whose nested field it would drop', async () => {
-    const [older, newer] = [withLazyLines(line), withLazyLines(lineWithDiscount)]
-    const state = { id: 't1', lines: [{ cents: 100, discount: 30 }] }
-    await using rig = await WorkflowRig.open(postgres, older)
-    await rig.insert(newer as Workflow<unknown>, state)
-    await rig.deliver('approved', 't1')
-
-    const { stuckReason } = await rig.until(newer, 't1', (found) => found.stuckReason !== undefined)
-    assert.match(stuckReason ?? '', /the field 'lines.0.discount'/)
-    await replaceFirstRelease(rig, newer)
-    assert.deepEqual((await rig.until(newer, 't1')).state, state)
-  })
-
-  test('V1: a paused workflow lets a release start, and continues after the rollback', async () => {
-    await using rig = await openWaiting()
-    const target = { name: 'trip', id: 't1' }
-    await setWorkflowPaused(rig.trips, target, { isPaused: true }, operator)
-    const second = await replaceFirstRelease(rig, release('v2', ['wait', 'b']))
-    await setWorkflowPaused(rig.trips, target, { isPaused: false }, operator)
-    await rig.deliver('approved', 't1', second)
-    await rig.until(first, 't1', ({ stuckReason }) => stuckReason !== undefined)
-    await second.drain()
-    await retryWorkflow(rig.trips, target, operator)
-    await rig.addInstance([first])
-
-    assert.equal((await rig.until(first, 't1')).stuckReason, undefined)
-    assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 b v1'])
-  })
-
-  test('an upcaster converts the state of a running workflow', async () => {
+  test('an upcaster converts the input of a run', async () => {
     await using rig = await openWaiting()
     const next = workflow(trips, database, {
-      ...renamedState,
+      ...defaults,
+      ...renamedInput,
+      events: decisions,
       version: 2,
-      upcast: { 1: (old) => ({ id: 't1', count: defaults.state.parse(old).n + 10 }) },
-      steps: (steps) =>
-        steps
-          .local('a', () => {}, { compensate: () => {} })
-          .waitFor('wait', hotel.approved, wait)
-          .local('b', ({ state }) => ({ count: state.count + 1 })),
+      upcast: { 1: (old) => ({ id: 't1', count: defaults.input.parse(old).n + 10 }) },
+      async run(w, { count }) {
+        await w.transaction('a', () => {}, { compensate: () => {} })
+        await w.wait('wait', 'approved', { timeout: '1h' })
+        return count
+      },
     })
     await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
 
-    assert.deepEqual((await rig.until(next, 't1')).state, { id: 't1', count: 11 })
+    assert.equal((await rig.until(next, 't1')).result, 10)
   })
 
-  test('a stored state that does not fit is kept, and the workflow says why it is stuck', async () => {
+  test('a stored input that does not fit is kept, and the run says why it is stuck', async () => {
     await using rig = await openWaiting()
-    const store = (json: string) =>
-      rig.trips.query(
-        `update hf.workflow set progress = jsonb_set(progress, '{state,n}', '${json}')`,
-      )
-    await store('"seven"')
+    const store = (n: unknown) =>
+      rig.trips.query('update hf.job set input = $1::text::json', [JSON.stringify({ id: 't1', n })])
+    await store('seven')
     await rig.deliver('approved', 't1')
-    const reason = await eventually(
-      async () => (await showWorkflow(rig.trips, 'trip', 't1')).stuckReason ?? undefined,
-    )
-    const { progress, unconsumedEvents } = await showWorkflow(rig.trips, 'trip', 't1')
 
-    assert.match(reason, /stored state of 'trip' does not match its schema: .*n/)
-    assert.deepEqual([progress?.state, unconsumedEvents], [{ id: 't1', n: 'seven' }, 1])
-    const found = await getWorkflow(rig.trips, first, 't1')
-    assert.equal(found?.status, 'running')
-    assert.throws(() => found.state, { code: 'HF_WORKFLOW_INVALID' })
-    await store('7')
-    await retryWorkflow(rig.trips, { name: 'trip', id: 't1' }, operator)
+    assert.match(await untilStuck(rig, 't1'), /stored input does not match its schema: .*n/)
+    const { input, events, status } = await rig.show('t1')
+    assert.deepEqual([input, events, status], ['{"id":"t1","n":"seven"}', 1, 'running'])
+    await store(7)
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })
 })

@@ -1,90 +1,41 @@
 /**
- * Tests how long the audit entries of workflows are kept, on PostgreSQL.
+ * Tests what happens to a run when its retention ends, on PostgreSQL.
  */
 import assert from 'node:assert/strict'
-import { describe, test } from 'node:test'
+import { test } from 'node:test'
+import { purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { setWorkflowPaused } from '../../../packages/holdfast/src/features/workflows/index.ts'
-import { purgeExpired } from '../../../packages/holdfast/src/features/workflows/retention.ts'
-import { BATCH_ROWS } from '../../../packages/holdfast/src/features/workflows/store.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, WorkflowRig, trips } from './rig.ts'
+import { database, decisions, defaults, eventually, rooms, trips, WorkflowRig } from './rig.ts'
 
-const trip = workflow(trips, database, { ...defaults, steps: (steps) => steps.sleep('rest', '1h') })
+const trip = workflow(trips, database, {
+  ...defaults,
+  retention: '1ms',
+  events: decisions,
+  async run(w, { id }) {
+    await w.wait('w', 'approved', { timeout: '1h' })
+    await w.step('archived', () => 'x'.repeat(9_000))
+    await w.call('confirm', rooms.confirm, { item: id }, { pivot: true })
+  },
+})
 
-/** Adds an audit entry for one workflow, or without an ID for all. */
-async function setPaused(
-  rig: WorkflowRig,
-  id: string | undefined,
-  isPaused: boolean,
-): Promise<void> {
-  await setWorkflowPaused(rig.trips, { name: 'trip', id }, { isPaused }, { actor: 'ann' })
-}
+const STORED = `select run_id as name from hf.job
+  union all select name from hf.workflow_step union all select type from hf.workflow_event`
 
-async function deleteAllWorkflows(rig: WorkflowRig): Promise<void> {
-  await rig.trips.query(`update hf.workflow set status = 'completed', expires_at = now()`)
-  await purgeExpired(rig.trips)
-}
+test('a run is deleted with its journal and events, and its ID starts again with new keys', async () => {
+  await using rig = await WorkflowRig.open(postgres, trip)
+  await rig.start(trip, { id: 'waiting' })
+  await rig.deliver('approved', 'unmatched')
+  for (let round = 0; round < 2; round += 1) {
+    await rig.start(trip, { id: 't1' })
+    for (const type of ['rejected', 'approved'] as const) await rig.deliver(type, 't1')
+    await eventually(async () => {
+      await purge(rig.trips, JOB_TABLE, -Infinity)
+      const { rows } = await rig.trips.query<{ name: string }>(STORED)
+      return rows.map(({ name }) => name).join() === 'waiting'
+    })
+  }
 
-/** Makes all entries older, purges, and returns those that are left. */
-async function entriesAfter(rig: WorkflowRig, days: number): Promise<string[]> {
-  await rig.trips.query(`update hf.audit set at = at - $1::int * interval '1 day'`, [days])
-  await purgeExpired(rig.trips)
-  const { rows } = await rig.trips.query<{ entry: string }>(
-    `select concat_ws(' ', item, action) as entry from hf.audit order by at`,
-  )
-  return rows.map(({ entry }) => entry)
-}
-
-describe('the audit entries of workflows', { concurrency: 4 }, () => {
-  test('E1: are kept until 90 days after their workflow was deleted', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.insert(trip, { id: 't1' }, { id: 'untouched' })
-    await setPaused(rig, 't1', true)
-    assert.deepEqual(await entriesAfter(rig, 400), ['t1 pause'])
-
-    await deleteAllWorkflows(rig)
-
-    assert.deepEqual(await entriesAfter(rig, 89), ['t1 pause', 't1 deleted'])
-    assert.deepEqual(await entriesAfter(rig, 2), [])
-  })
-
-  test('E1: of workflows with the same ID expire separately', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.insert(trip, { id: 't1' })
-    await setPaused(rig, 't1', true)
-    await deleteAllWorkflows(rig)
-    await rig.insert(trip, { id: 't1' })
-    await deleteAllWorkflows(rig)
-    await rig.insert(trip, { id: 't1' })
-    await setPaused(rig, 't1', true)
-
-    assert.deepEqual(await entriesAfter(rig, 0), ['t1 pause', 't1 deleted', 't1 pause'])
-    assert.deepEqual(await entriesAfter(rig, 91), ['t1 pause'])
-  })
-
-  test('E2: for all workflows with a name are kept until 90 days after the next one', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await setPaused(rig, undefined, true)
-    assert.deepEqual(await entriesAfter(rig, 400), ['pause'])
-
-    await setPaused(rig, undefined, false)
-
-    assert.deepEqual(await entriesAfter(rig, 89), ['pause', 'resume'])
-    assert.deepEqual(await entriesAfter(rig, 2), ['resume'])
-  })
-
-  test('are deleted in batches', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.trips.query(
-      `insert into hf.audit (at, kind, name, item, action, actor, reason, is_kept)
-       select now() - days * interval '1 day', 'workflow', 'trip', id, action, '', '', true
-       from generate_series(0, $1::int) as id, (values (92, 'pause'), (91, 'deleted')) as entry(days, action)`,
-      [BATCH_ROWS],
-    )
-
-    assert.equal(await purgeExpired(rig.trips), BATCH_ROWS)
-    assert.equal(await purgeExpired(rig.trips), 1)
-    assert.deepEqual(await entriesAfter(rig, 0), [])
-  })
+  assert.deepEqual(await rig.lines('hotel'), ['confirm t1', 'confirm t1'])
 })

@@ -15,6 +15,8 @@ import {
   migrate,
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
+import { retryRun, showRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import type { WorkflowDetails } from '../../../packages/holdfast/src/features/workflows/index.ts'
 import {
   command,
   compensation,
@@ -22,9 +24,12 @@ import {
   type DatabaseDeclaration,
   edge,
   event,
+  type HandlerExecutor,
+  on,
   query,
   type Workflow,
   type WorkflowSnapshot,
+  type WorkflowSteps,
   type WorkflowWaiter,
   type WorkflowWriter,
   type Service,
@@ -100,6 +105,23 @@ export const defaults = {
   id: ({ id }: { readonly id: string }) => id,
   retry: { maxDelay: '10ms' },
 } as const
+
+/** The options of a call to `reserve` that can be undone. */
+export const undoable = { compensate: rooms.release } as const
+
+/** The events of `hotel`, for a workflow's `events`. */
+export const decisions = {
+  approved: on(hotel.approved, ({ tripId }) => tripId),
+  rejected: on(hotel.rejected, ({ tripId }) => tripId),
+}
+
+/** The first argument of the function of a workflow with these `events`. */
+export type Steps = WorkflowSteps<
+  typeof trips,
+  HandlerExecutor,
+  z.input<typeof defaults.input>,
+  Record<keyof typeof decisions, z.infer<typeof Decision>>
+>
 
 /** Appends a line to the `log` table that both services have. */
 export async function log(tx: SqlExecutor, line: string): Promise<void> {
@@ -277,30 +299,30 @@ export class WorkflowRig implements AsyncDisposable {
     return status
   }
 
-  /** Starts a workflow from a handler, which wakes the instance's worker at once. */
+  /** Starts a run from a handler, which wakes the instance's worker at once. */
   async start<Input>(
     workflow: Workflow<Input>,
-    state: NoInfer<Input>,
+    input: NoInfer<Input>,
     to?: ServiceHost,
   ): Promise<void> {
     const status = await this.handle(
-      { run: ({ workflows }) => workflows.start(workflow, state) },
+      { run: ({ workflows }) => workflows.start(workflow, input) },
       to,
     )
-    assert.ok(status < 300, `starting the workflow returned status ${status}`)
+    assert.ok(status < 300, `starting the run returned status ${status}`)
   }
 
-  /** Starts workflows outside of any instance. An instance finds them at its next poll. */
+  /** Starts runs outside of any instance. An instance finds them at its next poll. */
   async insert<Input>(
     workflow: Workflow<Input>,
-    ...states: readonly NoInfer<Input>[]
+    ...inputs: readonly NoInfer<Input>[]
   ): Promise<void> {
     await this.trips.transaction({ timeoutMs: 50_000 }, async (tx) => {
-      for (const state of states) await workflowsIn(tx).start(workflow, state)
+      for (const input of inputs) await workflowsIn(tx).start(workflow, input)
     })
   }
 
-  /** Cancels a workflow from a handler. */
+  /** Cancels a run from a handler. */
   async cancel(workflow: Workflow, id: string, to?: ServiceHost): Promise<string | undefined> {
     let result: string | undefined
     await this.handle(
@@ -310,9 +332,21 @@ export class WorkflowRig implements AsyncDisposable {
     return result
   }
 
-  /** Lets every claim expire, as if its worker had been paused for longer than the claim lasts. */
+  /** Returns a run of the workflow `trip` as an operator sees it. */
+  show(id: string): Promise<WorkflowDetails> {
+    return showRun(this.trips, { name: 'trip', id })
+  }
+
+  /** Retries a run of the workflow `trip` as an operator. */
+  async retry(id: string): Promise<void> {
+    await retryRun(this.trips, { name: 'trip', id }, { actor: 'ann' })
+  }
+
+  /** Takes every run from its worker at once, as a poll does when a lease has expired. */
   async expireClaims(): Promise<void> {
-    await this.trips.query('update hf.job set wake_at = now() where owner is not null')
+    await this.trips.query(
+      `update hf.job set status = 'ready', owner = null, wake_at = now(), crashes = crashes + 1 where owner is not null`,
+    )
   }
 
   /** Holds the next request for an operation, before it is delivered, until the gate is opened. */
@@ -326,7 +360,7 @@ export class WorkflowRig implements AsyncDisposable {
     return gate
   }
 
-  /** Waits until a workflow has been released at a step. */
+  /** Waits until a run has been suspended at a step. */
   async untilWaiting(id: string, step: string): Promise<void> {
     const text = `select from hf.job where run_id = $1 and status = 'scheduled' and (checkpoint->'steps')::jsonb ? $2`
     await eventually(async () => (await this.trips.query(text, [id, step])).rowCount === 1)
@@ -369,13 +403,13 @@ export class WorkflowRig implements AsyncDisposable {
     return status
   }
 
-  /** Waits until the workflow has finished, or until `isDone` accepts it. */
-  async until<State>(
-    workflow: Workflow<never, State>,
+  /** Waits until the run has finished, or until `isDone` accepts it. */
+  async until<Result>(
+    workflow: Workflow<never, Result>,
     id: string,
-    isDone: (found: WorkflowSnapshot<State>) => boolean = ({ status }) =>
+    isDone: (found: WorkflowSnapshot<Result>) => boolean = ({ status }) =>
       status === 'completed' || status === 'compensated',
-  ): Promise<WorkflowSnapshot<State>> {
+  ): Promise<WorkflowSnapshot<Result>> {
     return eventually(async () => {
       const found = await workflowsIn(this.trips).get(workflow, id)
       return found !== undefined && isDone(found) ? found : undefined

@@ -1,72 +1,69 @@
 /**
  * Tests the race of a timeout and of a cancellation with each kind of step that is in progress.
- * The run, not the planner, rolls back a local step. `races.test.ts` tests that.
+ * The worker, not the planner, rolls back a transaction. `races.test.ts` tests that.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import type { StepBuilder } from '../../../packages/holdfast/src/model/workflows/workflow-builder.ts'
-import { type Outcome, PlannedWorkflow } from './planner-rig.ts'
-import { database, defaults, hotel, rooms, trips } from './rig.ts'
+import { begin, HOUR_MS, type Outcome, type PlannedRun, type Run } from './planner-rig.ts'
+import { rooms, type Steps, undoable } from './rig.ts'
 
 const nothing = (): void => {}
-const input = () => ({ item: 'a' })
-const call = (steps: StepBuilder, name = 'x') =>
-  steps.call(name, rooms.reserve, { input, compensate: rooms.release })
+const item = { item: 'a' }
+const call = (w: Steps, name = 'x') => w.call(name, rooms.reserve, item, undoable)
 
-const KINDS: Readonly<Record<string, (steps: StepBuilder) => unknown>> = {
-  local: (steps) => steps.local('x', nothing),
+const KINDS = {
+  transaction: (w) => w.transaction('x', nothing),
+  step: (w) => w.step('x', nothing),
   call,
-  pivot: (steps) => steps.pivot('x', rooms.charge, { input }),
-  sleep: (steps) => steps.sleep('x', '1h'),
-  wait: (steps) => steps.waitFor('x', hotel.approved, { id: () => 't1', timeout: '1h' }),
-  parallel: (steps) => steps.parallel('p', [call, (branch) => call(branch, 'y')]),
-  loop: (steps) => steps.each('e', { items: () => [1], max: 1 }, call),
-  repeat: (steps) => steps.repeat('r', { until: () => true, max: 1 }, call),
-  group: (steps) => steps.group('g', {}, call),
-  query: (steps) => steps.call('x', rooms.count, { input: () => ({}) }),
-}
+  pivot: (w) => w.call('x', rooms.charge, item, { pivot: true }),
+  'pivot step': (w) => w.step('x', nothing, { pivot: true }),
+  sleep: (w) => w.sleep('x', '1h'),
+  wait: (w) => w.wait('x', 'approved', { timeout: '1h' }),
+  'parallel call': (w) => Promise.all([call(w), call(w, 'y')]),
+  query: (w) => w.call('x', rooms.count, {}),
+} satisfies Record<string, Run>
 
 const RIVALS = ['timeout', 'canceled'] as const
 
-/** Ends the first attempts with the outcomes `before`, and then lets the workflow time out or cancels it. */
+/** Ends the first attempts with the outcomes `before`, and then lets the run time out or cancels it. */
 async function race(
   rival: (typeof RIVALS)[number],
-  steps: (builder: StepBuilder) => unknown,
+  steps: Run,
   ...before: readonly Outcome[]
-): Promise<PlannedWorkflow> {
-  const run = new PlannedWorkflow(workflow(trips, database, { ...defaults, steps: steps as never }))
-  await run.claim()
+): Promise<PlannedRun> {
+  const run = await begin(steps)
   for (const outcome of before) await run.completeWith(outcome)
-  if (rival === 'timeout') run.nowMs = run.workflow.timeoutMs
+  if (rival === 'timeout') run.nowMs = 24 * HOUR_MS
   else run.cancelReason = 'canceled'
   return run
 }
 
-for (const [kind, add] of Object.entries(KINDS))
+for (const [kind, first] of Object.entries(KINDS))
   for (const isLast of [true, false])
     for (const rival of RIVALS) {
-      test(`P7: ${rival} during a ${kind} step that is ${isLast ? '' : 'not '}the last`, async () => {
-        const steps = (builder: StepBuilder): void => {
-          add(builder)
-          if (!isLast) builder.local('next', nothing)
-        }
-        const run = await race(rival, steps)
-        run.signal('approved', 'ann')
+      test(`P7: ${rival} during a ${kind} that is ${isLast ? '' : 'not '}the last step`, async () => {
+        const run = await race(rival, async (w) => {
+          await first(w)
+          if (!isLast) await w.transaction('next', nothing)
+        })
+        run.receive('approved', 'ann')
         if (run.actions.length === 0) await run.claim()
         const performed = await run.succeed()
 
-        const completes = kind === 'pivot' || (isLast && rival === 'timeout')
+        const completes = kind.startsWith('pivot') || (isLast && rival === 'timeout')
         assert.deepEqual(
-          [run.plan.isFinished, run.progress.failure?.reason],
+          [run.isFinished, run.failure?.reason],
           [true, completes ? undefined : rival],
         )
         assert.equal(performed.includes('next'), completes && !isLast)
       })
     }
 
-const callThenPivot = (steps: StepBuilder) =>
-  call(steps, 'a').pivot('p', rooms.charge, { input }).local('after', nothing)
+const callThenPivot: Run = async (w) => {
+  await call(w, 'a')
+  await w.call('p', rooms.charge, item, { pivot: true })
+  await w.transaction('after', nothing)
+}
 
 for (const rival of RIVALS)
   for (const [during, before, outcome, expected, reason] of [
@@ -83,18 +80,27 @@ for (const rival of RIVALS)
       const run = await race(rival, callThenPivot, ...before)
       await run.completeWith(outcome)
 
+      // A cancellation precedes the delivery of a refusal, which the function might have caught.
+      const first = outcome === 'refused' && rival === 'canceled' ? rival : reason
       assert.deepEqual(
-        [await run.succeed(), run.plan.isFinished, run.progress.failure?.reason],
-        [expected, true, reason],
+        [await run.succeed(), run.isFinished, run.failure?.reason],
+        [expected, true, first],
       )
     })
   }
 
+test('P7: the timeout lets the last call finish', async () => {
+  const run = await race('timeout', (w) => call(w))
+  assert.deepEqual(await run.end('pending'), ['x'])
+  await run.end('ok')
+
+  assert.deepEqual([run.isFinished, run.failure], [true, undefined])
+})
+
 test('P7: an event that arrived after the timeout does not end the last wait', async () => {
-  const run = await race('timeout', (steps) => KINDS['wait']?.(steps))
-  run.signal('approved', 'ann')
-  run.signals = run.signals.map((each) => ({ ...each, receivedAtMs: run.nowMs + 1 }))
+  const run = await race('timeout', (w) => w.wait('x', 'approved', { timeout: '48h' }))
+  run.receive('approved', 'ann', run.nowMs + 1)
   await run.claim(run.nowMs + 2)
 
-  assert.equal(run.progress.failure?.reason, 'timeout')
+  assert.equal(run.failure?.reason, 'timeout')
 })

@@ -1,51 +1,45 @@
 /**
- * Tests how instances share workflows on PostgreSQL: limits, fairness, shutdown and retention.
+ * Tests how instances share runs on PostgreSQL. `test/conformance/work-queue` tests the rules of the queue itself.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import {
-  type WorkflowConcurrency,
-  workflow,
-  sql,
-} from '../../../packages/holdfast/src/model/index.ts'
-import {
-  listWorkflows,
-  setWorkflowPaused,
-  showWorkflow,
-} from '../../../packages/holdfast/src/features/workflows/index.ts'
-import { purgeExpired } from '../../../packages/holdfast/src/features/workflows/retention.ts'
+import { z } from 'zod'
+import { workflowsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import { nodeTimers, sleep, type Timers } from '../../../packages/holdfast/src/base/world/index.ts'
+import { sql, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, hotel, log, rooms, WorkflowRig, trips } from './rig.ts'
+import {
+  database,
+  decisions,
+  defaults,
+  eventually,
+  Gate,
+  log,
+  rooms,
+  trips,
+  undoable,
+  WorkflowRig,
+} from './rig.ts'
 
-const input = ({ id }: { readonly id: string }) => ({ item: id })
-const tenantOf = ({ id }: { readonly id: string }): string => id.split('/')[0] ?? ''
-const operator = { actor: 'ann' }
+const prefixOf = ({ id }: { readonly id: string }): string => id.split('/')[0] ?? ''
 
-function limited(concurrency: WorkflowConcurrency<{ readonly id: string }>) {
-  return workflow(trips, database, {
-    ...defaults,
-    concurrency,
-    steps: (steps) => steps.pivot('confirm', rooms.confirm, { input }),
-  })
-}
-
-function states(count: number, idOf: (index: number) => string): { id: string }[] {
+function inputs(count: number, idOf: (index: number) => string): { id: string }[] {
   return Array.from({ length: count }, (_, index) => ({ id: idOf(index) }))
 }
 
 async function untilAllFinished(rig: WorkflowRig): Promise<void> {
   await eventually(
-    async () => (await listWorkflows(rig.trips, { status: 'unfinished', limit: 1 })).length === 0,
+    async () =>
+      (await rig.trips.query('select from hf.job where expires_at is null')).rowCount === 0,
   )
 }
 
-/** Records the most workflows that are claimed at once, in total and for one key. */
+/** Records the most runs that are claimed at once, in total and for one key. */
 function watchClaims(rig: WorkflowRig, untilClaimed: number): { total: number; perKey: number } {
   const peak = { total: 0, perKey: 0 }
   const observe = async (): Promise<boolean> => {
     const { rows } = await rig.trips.query<{ count: number }>(
-      'select count(*)::int from hf.workflow where owner is not null group by key',
+      'select count(*)::int from hf.job where owner is not null group by key',
     )
     const counts = rows.map(({ count }) => count)
     peak.total = Math.max(
@@ -59,21 +53,21 @@ function watchClaims(rig: WorkflowRig, untilClaimed: number): { total: number; p
   return peak
 }
 
-const isSmall = (line: string): boolean => line.includes('small')
-
-describe('the workflow worker', { concurrency: 3 }, () => {
-  for (const [concurrency, expected] of [
-    [{ max: 3 }, { total: 3, perKey: 3 }],
-    [
-      { key: tenantOf, maxPerKey: 2 },
-      { total: 4, perKey: 2 },
-    ],
+describe('the worker', { concurrency: 3 }, () => {
+  for (const [concurrency, keys, expected] of [
+    [{ max: 3 }, 40, { total: 3, perKey: 1 }],
+    [{ maxPerKey: 2 }, 2, { total: 4, perKey: 2 }],
   ] as const) {
-    test(`R4: the limit ${JSON.stringify(concurrency)} holds across three instances`, async () => {
-      const declared = limited(concurrency)
+    test(`the limit ${JSON.stringify(concurrency)} holds across three instances`, async () => {
+      const declared = workflow(trips, database, {
+        ...defaults,
+        key: prefixOf,
+        concurrency,
+        run: (w, { id }) => w.call('confirm', rooms.confirm, { item: id }, { pivot: true }),
+      })
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       const peak = watchClaims(rig, expected.total)
-      await rig.insert(declared, ...states(40, (index) => `${index % 2}/${index}`))
+      await rig.insert(declared, ...inputs(40, (index) => `${index % keys}/${index}`))
       await Promise.all([1, 2, 3].map(() => rig.addInstance([declared])))
       await untilAllFinished(rig)
 
@@ -81,72 +75,38 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     })
   }
 
-  test("W2: one tenant's backlog does not delay more tenants than fit on a page", async () => {
-    const declared = limited({ key: tenantOf, max: 4 })
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.insert(declared, ...states(500, (index) => `big/${index}`))
-    await rig.insert(declared, ...states(70, (index) => `small${index}/1`))
-    const instance = await rig.addInstance([declared])
-    await eventually(async () => (await rig.lines('hotel')).filter(isSmall).length === 70)
-    await instance.drain()
-
-    const lastSmall = (await rig.lines('hotel')).findLastIndex(isSmall)
-    assert.ok(lastSmall < 100, `${lastSmall - 69} workflows of the backlog ran first`)
-  })
-
-  for (const [limit, slots] of [
-    [{}, 32],
-    [{ max: 2 }, 2],
-  ] as const) {
-    test(`W3: a tenant that holds all ${slots} slots gives one up after a step`, async () => {
-      const declared = workflow(trips, database, {
-        ...defaults,
-        concurrency: { key: tenantOf, ...limit },
-        steps: (steps) =>
-          steps
-            .call('reserve', rooms.reserve, {
-              input,
-              compensate: rooms.release,
-              if: ({ id }) => !isSmall(id),
-            })
-            .pivot('confirm', rooms.confirm, { input }),
-      })
-      await using rig = await WorkflowRig.open(postgres, declared)
-      const firstSteps = Promise.withResolvers<void>()
-      const order: string[] = []
-      let held = 0
-      rig.intercept = async (operation, send) => {
-        held += 1
-        if (operation === 'reserve') await firstSteps.promise
-        // No workflow frees its slot by finishing.
-        else await eventually(() => order.includes('small confirm'))
-        return send()
-      }
-      rig.onTelemetry = (each) => {
-        if (each.type === 'workflow' && each.change === 'step-started')
-          order.push(`${tenantOf(each)} ${each.step}`)
-      }
-      await rig.insert(declared, ...states(slots + 4, (index) => `big/${index}`))
-      await eventually(() => held === slots)
-      await rig.start(declared, { id: 'small/1' })
-      // The turns end, and a poll sees the waiting workflows.
-      await sleep(nodeTimers, 1_500)
-      firstSteps.resolve()
-      await untilAllFinished(rig)
-
-      const rest = order.slice(slots)
-      assert.ok(rest.indexOf('small confirm') < slots, rest.join())
-      assert.ok(
-        rest.indexOf('big confirm') < rest.indexOf('big reserve'),
-        'started workflows go first',
-      )
+  test('a long run gives up its slot to another tenant between steps', async () => {
+    const order: string[] = []
+    const gate = new Gate()
+    const declared = workflow(trips, database, {
+      ...defaults,
+      concurrency: { perInstance: 1 },
+      async run(w, { id }) {
+        if (id === 'long') await w.step('first', () => gate.pass())
+        await w.step('last', () => order.push(id))
+      },
     })
-  }
+    await using rig = await WorkflowRig.open(postgres, declared)
+    using _ = gate
+    await rig.start(declared, { id: 'long' })
+    await gate.reached
+    const job = { ...declared.job, principal: z.object({ id: z.string(), tenant: z.string() }) }
+    const forTenant: typeof declared = { ...declared, job }
+    await workflowsIn(rig.trips, { principal: { id: 'ann', tenant: 'acme' } }).start(forTenant, {
+      id: 'short',
+    })
+    // A turn lasts a second.
+    await sleep(nodeTimers, 1_100)
+    gate.open()
+    await untilAllFinished(rig)
+
+    assert.deepEqual(order, ['short', 'long'])
+  })
 
   test('a telemetry listener that throws changes no outcome, and is reported once', async () => {
     const declared = workflow(trips, database, {
       ...defaults,
-      steps: (steps) => steps.local('credit', ({ tx }) => log(tx, 'credit')),
+      run: (w) => w.transaction('credit', ({ tx }) => log(tx, 'credit')),
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     rig.onTelemetry = () => assert.fail('a bug in the exporter')
@@ -157,14 +117,32 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     assert.deepEqual([await rig.lines('trips'), errors], [['credit'], ['telemetry listener']])
   })
 
+  test('a run whose transaction parks it again is offered less and less often', async () => {
+    const declared = workflow(trips, database, {
+      ...defaults,
+      run: (w) => w.transaction('unstorable', () => new Map()),
+    })
+    await using rig = await WorkflowRig.open(postgres, declared)
+    await rig.start(declared, { id: 't1' })
+    const matches = (text: string) => async () => (await rig.trips.query(text)).rowCount === 1
+
+    await eventually(
+      matches(
+        `update hf.job set retrying_since = now() - interval '1 hour' where status = 'parked'`,
+      ),
+    )
+
+    await eventually(matches(`select from hf.job where wake_at > now() + interval '2 minutes'`))
+  })
+
   test('a serialization conflict is not a failed attempt', async () => {
     let runs = 0
     const conflict = `do $$ begin raise exception using errcode = '40001'; end $$`
     const declared = workflow(trips, database, {
       ...defaults,
       retry: { maxAttempts: 1 },
-      steps: (steps) =>
-        steps.local('work', async ({ tx }) => {
+      run: (w) =>
+        w.transaction('work', async ({ tx }) => {
           runs += 1
           if (runs <= 12) await tx.query(conflict)
           await log(tx, 'done')
@@ -177,7 +155,7 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     assert.deepEqual([await rig.lines('trips'), rig.count('step-failed')], [['done'], 0])
   })
 
-  test('unrelated workflows do not conflict under serializable isolation', async () => {
+  test('unrelated runs do not conflict under serializable isolation', async () => {
     const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'serializable' })
     let runs = 0
     const step = async ({ tx }: { readonly tx: Parameters<typeof log>[0] }): Promise<void> => {
@@ -187,21 +165,22 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     }
     const declared = workflow(trips, db, {
       ...defaults,
-      steps: (steps) => steps.local('a', step).local('b', step),
+      run: (w) => w.transaction('a', step).then(() => w.transaction('b', step)),
     })
     await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await rig.insert(declared, ...states(30, String))
+    await rig.insert(declared, ...inputs(30, String))
     await rig.addInstance([declared], { db })
     await untilAllFinished(rig)
 
     assert.equal(runs, 60)
   })
 
-  test('a workflow that waits does not count toward a limit', async () => {
+  test('a run that waits does not count toward a limit', async () => {
     const declared = workflow(trips, database, {
       ...defaults,
       concurrency: { max: 1 },
-      steps: (steps) => steps.waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+      events: decisions,
+      run: (w) => w.wait('w', 'approved', { timeout: '1h' }),
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     for (const id of ['t1', 't2']) await rig.start(declared, { id })
@@ -210,49 +189,23 @@ describe('the workflow worker', { concurrency: 3 }, () => {
     assert.equal((await rig.until(declared, 't2')).status, 'completed')
   })
 
-  test('a paused name starts no steps, and resumes with the limit of the operator', async () => {
-    const declared = limited({})
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
-    await setWorkflowPaused(rig.trips, { name: 'trip' }, { isPaused: true }, operator)
-    await rig.insert(declared, ...states(10, String))
-    const other = workflow(trips, database, {
-      ...defaults,
-      name: 'other',
-      steps: (steps) => steps.local('work', ({ tx }) => log(tx, 'other')),
-    })
-    await rig.start(other, { id: 't1' }, await rig.addInstance([declared, other]))
-    await rig.until(other, 't1')
-    assert.deepEqual(await rig.lines('hotel'), [])
-
-    const peak = watchClaims(rig, 2)
-    await setWorkflowPaused(
-      rig.trips,
-      { name: 'trip' },
-      { isPaused: false, maxConcurrency: 2 },
-      operator,
-    )
-    await untilAllFinished(rig)
-    assert.equal(peak.total, 2)
-  })
-
   test('a timer that expires while no instance runs fires after the restart', async () => {
     const declared = workflow(trips, database, {
       ...defaults,
-      steps: (steps) =>
-        steps
-          .local('first', () => stop())
-          .sleep('rest', '50ms')
-          .local('last', () => {}),
+      async run(w) {
+        await w.transaction('first', () => stop())
+        await w.sleep('rest', '50ms')
+        await w.transaction('last', () => {})
+      },
     })
     await using rig: WorkflowRig = await WorkflowRig.open(postgres, declared)
     const drained = Promise.withResolvers<void>()
     const stop = (): void => drained.resolve(rig.firstInstance.drain())
     await rig.insert(declared, { id: 't1' })
     await drained.promise
-    assert.equal((await showWorkflow(rig.trips, 'trip', 't1')).status, 'running')
+    assert.equal((await rig.show('t1')).status, 'running')
     await eventually(
-      async () =>
-        (await rig.trips.query('select from hf.workflow where wake_at < now()')).rowCount > 0,
+      async () => (await rig.trips.query('select from hf.job where wake_at < now()')).rowCount > 0,
     )
     await rig.addInstance([declared])
 
@@ -261,20 +214,21 @@ describe('the workflow worker', { concurrency: 3 }, () => {
 
   const twoCalls = workflow(trips, database, {
     ...defaults,
-    steps: (steps) =>
-      steps
-        .call('reserve', rooms.reserve, { input, compensate: rooms.release })
-        .pivot('confirm', rooms.confirm, { input }),
+    async run(w, { id }) {
+      await w.call('reserve', rooms.reserve, { item: id }, undoable)
+      await w.call('confirm', rooms.confirm, { item: id }, { pivot: true })
+    },
   })
 
   for (const endsInTime of [true, false]) {
-    test(`shutdown releases a workflow whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
+    test(`shutdown releases a run whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       using call = rig.hold('reserve')
       let isDraining = false
       const graceMs = endsInTime ? 60_000 : 0
       const timers: Timers = {
-        after: (ms, run) => nodeTimers.after(isDraining && ms === 5_000 ? graceMs : ms, run),
+        after: (ms, run) =>
+          nodeTimers.after(isDraining && ms > 20_000 && ms <= 25_000 ? graceMs : ms, run),
       }
       const instance = await rig.addInstance([twoCalls], { world: { timers } })
       await rig.start(twoCalls, { id: 't1' }, instance)
@@ -284,42 +238,19 @@ describe('the workflow worker', { concurrency: 3 }, () => {
       if (endsInTime) call.open()
       await drained
 
-      const { progress, wakeAtMs } = await showWorkflow(rig.trips, 'trip', 't1')
-      const [reserve] = progress?.steps ?? []
-      assert.notEqual(wakeAtMs, null, 'the claim is released')
+      const { entries, wakeAtMs } = await rig.show('t1')
+      assert.notEqual(wakeAtMs, null, 'the lease is released')
       assert.deepEqual(
-        [reserve?.status, reserve?.mayHaveEffect, reserve?.failures],
-        [endsInTime ? 'done' : 'running', true, undefined],
+        entries.map((each) => [
+          each.output !== undefined,
+          each.mayHaveEffect,
+          each.setback?.failures ?? 0,
+        ]),
+        [[endsInTime, true, 0]],
       )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')
       assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'confirm t1'])
     })
   }
-
-  test('after its retention a workflow is deleted, and its ID starts again with new keys', async () => {
-    const declared = workflow(trips, database, {
-      ...defaults,
-      retention: '1ms',
-      steps: (steps) =>
-        steps
-          .waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' })
-          .pivot('confirm', rooms.confirm, { input }),
-    })
-    await using rig = await WorkflowRig.open(postgres, declared)
-    await rig.start(declared, { id: 'waiting' })
-    await rig.deliver('approved', 'unmatched')
-    for (let round = 0; round < 2; round += 1) {
-      await rig.start(declared, { id: 't1' })
-      await rig.deliver('approved', 't1')
-      await eventually(async () => {
-        await purgeExpired(rig.trips)
-        return (
-          (await listWorkflows(rig.trips, { limit: 9 })).map(({ id }) => id).join() === 'waiting'
-        )
-      })
-    }
-
-    assert.deepEqual(await rig.lines('hotel'), ['confirm t1', 'confirm t1'])
-  })
 })

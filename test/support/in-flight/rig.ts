@@ -6,10 +6,9 @@ import { queryOnce } from '../postgres-cluster.ts'
 import { place, type RunningShop, type ShopUrls, waitForRow } from '../shop/shop.ts'
 import { inFlight } from './system.ts'
 
-/** Selects one row for each event, workflow and job that has not finished. */
+/** Selects one row for each event, run and job that has not finished. */
 const UNFINISHED = `select from hf.outbox
   union all select from hf.waiting_event
-  union all select from hf.workflow where status <> 'completed'
   union all select from hf.job where expires_at is null`
 
 export async function freshUrls(): Promise<ShopUrls> {
@@ -33,13 +32,13 @@ export async function start({ orders, ledger }: Partial<ShopUrls>): Promise<Runn
   return { ...running, errors, [Symbol.asyncDispose]: () => running.drain() }
 }
 
-/** Places the order `a`, and stops when its workflow and its job are half done. */
+/** Places the order `a`, and stops when its runs and its job are half done. */
 export async function leaveWork({ orders }: ShopUrls, schema = 'hf'): Promise<void> {
   await using running = await start({ orders })
   await place(running, 'a')
   await waitForRow(
     orders,
-    `select from ${schema}.workflow, ${schema}.job where workflow.progress::text ~ 'failures' and job.status = 'scheduled'`,
+    `select from ${schema}.job where status = 'scheduled' and (name <> 'workflow:checkout' or failures > 0) having count(*) = 3`,
   )
 }
 
@@ -49,7 +48,7 @@ export async function finishWork(urls: ShopUrls, schema = 'hf'): Promise<void> {
   await place(running, 'a')
   const unfinished = UNFINISHED.replaceAll('hf.', `${schema}.`)
   await waitForRow(urls.orders, `select where not exists (${unfinished})`)
-  assert.equal(await effectsIn(urls.orders), 'drafted filed placed reserved shipped')
+  assert.equal(await effectsIn(urls.orders), 'drafted filed placed reserved reviewed shipped')
   assert.equal(await effectsIn(urls.ledger), 'booked charged invoiced')
 }
 

@@ -1,5 +1,5 @@
 /**
- * A system in which an order starts an event, a workflow and a job, which all wait while `ledger` is down.
+ * A system in which an order starts an event, two runs and a job, which all wait while `ledger` is down.
  * `test/golden/stored-work` contains its rows, so its declarations must stay compatible with them.
  */
 import {
@@ -36,16 +36,31 @@ function record(tx: HandlerExecutor, id: string, what: string): void {
   tx.defer('insert into effect values ($1)', [`${id} ${what}`])
 }
 
+const review = workflow(orders, database, {
+  name: 'review',
+  input: Order,
+  id: ({ id }) => id,
+  events: { shipped: Order },
+  async run(w) {
+    const shipped = await w.wait('shipment', 'shipped', { timeout: '30d' })
+    if (shipped !== undefined)
+      await w.transaction('review', ({ tx }) => record(tx, shipped.payload.id, 'reviewed'))
+  },
+})
+
 const checkout = workflow(orders, database, {
   name: 'checkout',
-  state: Order,
+  input: Order,
   id: ({ id }) => id,
   retry: { maxDelay: '1s' },
-  steps: (steps) =>
-    steps
-      .local('reserve', ({ tx, id }) => record(tx, id, 'reserved'))
-      .pivot('charge', toLedger.charge, { input: ({ state }) => state })
-      .local('ship', ({ tx, id }) => record(tx, id, 'shipped')),
+  async run(w, order) {
+    await w.transaction('reserve', ({ tx }) => record(tx, order.id, 'reserved'))
+    await w.call('charge', toLedger.charge, order, { pivot: true })
+    await w.transaction('ship', async ({ tx, workflows }) => {
+      record(tx, order.id, 'shipped')
+      await workflows.send(review, order.id, 'shipped', order)
+    })
+  },
 })
 
 const invoice = job(orders, database, {
@@ -72,7 +87,7 @@ export const inFlight: System = system('shop', {
   services: [
     service(orders, database, {
       uses: [toLedger],
-      workflows: [checkout],
+      workflows: [checkout, review],
       jobs: [invoice],
       authorize: { place: 'anyone' },
       handlers: {
@@ -80,6 +95,7 @@ export const inFlight: System = system('shop', {
           record(tx, input.id, 'placed')
           emit.placed(input)
           await workflows.start(checkout, input)
+          await workflows.start(review, input)
           await jobs.enqueue(invoice, input)
         },
       },

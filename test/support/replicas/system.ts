@@ -123,9 +123,9 @@ export function createRegisters(variant: Variant = {}): System {
   const database = sql({ migrations })
   const writing = workflow(front, database, {
     name: 'writing',
-    state: Write,
+    input: Write,
     id: ({ key }) => key,
-    steps: (steps) => steps.pivot('write', direct.write, { input: ({ state }) => state }),
+    run: (w, input) => w.call('write', direct.write, input, { pivot: true }),
   })
   const frontService = service(front, database, {
     uses: [direct, cached],

@@ -35,12 +35,12 @@ const ordersDatabase = sql({ migrations: new URL('./orders/', import.meta.url) }
 
 export const confirmation = workflow(orders, ordersDatabase, {
   name: 'confirmation',
-  state: Order,
+  input: Order,
   id: (order) => order.id,
   timeout: '1h',
-  steps: (steps) =>
-    steps.local('confirm', async ({ tx, id }) => {
-      await tx.query(`update orders set note = note || ' and hf.workflow' where id = $1`, [id])
+  run: (w, { id }) =>
+    w.transaction('confirm', async ({ tx }) => {
+      await tx.query(`update orders set note = note || ' and hf.job' where id = $1`, [id])
     }),
 })
 
@@ -126,6 +126,6 @@ export async function waitForOrder(urls: ShopUrls, id: string): Promise<void> {
   await waitForRow(urls.ledger, `select from lines where id = '${id}'`)
   await waitForRow(
     urls.orders,
-    `select from orders where id = '${id}' and note = 'see hf.outbox and hf.workflow'`,
+    `select from orders where id = '${id}' and note = 'see hf.outbox and hf.job'`,
   )
 }

@@ -1,5 +1,5 @@
 /**
- * A system with every kind of workflow step, a schedule and a leader, for tests of the map. It is only
+ * A system with a workflow, a schedule and a leader, for tests of the map. It is only
  * analyzed, and never runs.
  */
 import {
@@ -10,6 +10,7 @@ import {
   event,
   external,
   leader,
+  on,
   query,
   type Workflow,
   workflow,
@@ -54,8 +55,7 @@ const books = edge(bank, {
 })
 
 /** Options that the versions of the workflow share. */
-export const defaults = { name: 'booking', state: Trip, id: ({ id }: { id: string }) => id }
-const input = (): { id: string } => ({ id: 'a' })
+export const defaults = { name: 'booking', input: Trip, id: ({ id }: { id: string }) => id }
 const nothing = (): undefined => undefined
 const prepare = async (): Promise<void> => {}
 
@@ -63,35 +63,17 @@ const booking = workflow(trips, database, {
   ...defaults,
   timeout: '72h',
   concurrency: { max: 100 },
-  steps: (steps) =>
-    steps
-      .each('nights', { items: () => [1, 2], max: 20 }, (night) =>
-        night.call('reserve', rooms.reserve, {
-          input,
-          compensate: rooms.release,
-          retry: { maxAttempts: 5 },
-        }),
-      )
-      .parallel('checks', [
-        (branch) => branch.local('limit', nothing, { compensate: nothing }),
-        (branch) =>
-          branch.waitForAny(
-            'review',
-            (on) => [
-              on(risk.cleared, { id: ({ id }) => id }),
-              on(risk.flagged, { id: ({ id }) => id }),
-            ],
-            {
-              if: () => true,
-              timeout: '48h',
-            },
-          ),
-      ])
-      .pivot('charge', pay.charge, { input, retry: { maxAttempts: 2 } })
-      .repeat('settle', { until: () => true, max: 10 }, (round) =>
-        round.sleep('pause', '1h').call('poll', pay.isSettled, { input }),
-      )
-      .group('finish', { if: () => true }, (group) => group.local('confirm', nothing)),
+  events: {
+    cleared: on(risk.cleared, ({ id }) => id),
+    flagged: on(risk.flagged, ({ id }) => id),
+  },
+  async run(w, trip) {
+    await w.call('reserve', rooms.reserve, trip, { compensate: rooms.release })
+    await w.wait('review', ['cleared', 'flagged'], { timeout: '48h' })
+    await w.call('charge', pay.charge, trip, { pivot: true })
+    await w.call('poll', pay.isSettled, trip)
+    await w.transaction('confirm', nothing)
+  },
 })
 
 /** Builds the system. `trips.quote` has a prepare phase, and `trips.book` does not. */

@@ -40,10 +40,10 @@ export function createVault(durability: Durability): System {
   const database = sql({ migrations, durability })
   const copying = workflow(vault, database, {
     name: 'copying',
-    state: Item,
+    input: Item,
     id: ({ id }) => id,
     timeout: '1h',
-    steps: (steps) => steps.pivot('copy', copies.copy, { input: ({ state }) => state }),
+    run: (w, item) => w.call('copy', copies.copy, item, { pivot: true }),
   })
   const vaultService = service(vault, database, {
     uses: [copies],

@@ -1,1 +1,1 @@
-create table messages (task_id text, turn int, text text not null, primary key (task_id, turn));
+create table actions (task_id text, turn int, action text not null, primary key (task_id, turn));

@@ -52,6 +52,8 @@ interface ConfirmProps {
   /** Use it for a change that cannot be undone. */
   isReasonRequired?: boolean
   send: (reason: string | undefined) => Promise<Result<ChangeResult>>
+  /** Further inputs, which precede the reason. */
+  fields?: ComponentChildren
   /** Says what the change will do. */
   children: ComponentChildren
 }
@@ -91,6 +93,7 @@ function ConfirmDialog(props: ConfirmProps & { onClose: () => void }) {
     <Dialog title={props.title} onClose={props.onClose}>
       <form class="stack" onSubmit={(event) => void submit(event)}>
         <p>{props.children}</p>
+        {props.fields}
         <label class="field">
           Reason for the audit log{props.isReasonRequired ? '' : ' (optional)'}
           <input

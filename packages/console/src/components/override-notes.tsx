@@ -5,18 +5,27 @@ import type { Override, OverrideTarget } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { pageUrl } from '../router.ts'
 
-/** Returns the overrides in force whose targets have one of these kinds. */
-export function useOverrides(...kinds: OverrideTarget['kind'][]): readonly Override[] {
+/** Returns the overrides in force whose targets have this kind. */
+export function useOverrides(kind: OverrideTarget['kind']): readonly Override[] {
   const { overrides = [], targets = [] } = useQuery('GET /api/overrides', {}).data ?? {}
-  const names = new Set(targets.filter(({ kind }) => kinds.includes(kind)).map(({ name }) => name))
+  const names = new Set(targets.filter((each) => each.kind === kind).map(({ name }) => name))
   return overrides.filter(({ target }) => names.has(target))
 }
 
-/** It renders nothing while there are none. */
-export function OverrideNotes({ kind }: { kind: OverrideTarget['kind'] }) {
+/** It renders nothing while there are none. A workflow is a job whose target is named `service:NAME`. */
+export function OverrideNotes({
+  kind,
+  ofWorkflows = false,
+}: {
+  kind: OverrideTarget['kind']
+  ofWorkflows?: boolean
+}) {
+  const overrides = useOverrides(kind).filter(
+    ({ target }) => /^[\w-]+:/.test(target) === ofWorkflows,
+  )
   return (
     <>
-      {useOverrides(kind).map(({ id, subject, limits, actor, reason }) => (
+      {overrides.map(({ id, subject, limits, actor, reason }) => (
         <p key={id} class="text-fault">
           <a class="mono" href={pageUrl('overrides')}>
             {subject}

@@ -196,7 +196,15 @@ function Details({ job }: { job: JobSummary }) {
         </div>
       )}
       {parent !== null && (
-        <a href={pageUrl('workflow', { service, ...parent })}>Workflow {parent.name}</a>
+        <a
+          href={pageUrl('workflow', {
+            service,
+            name: parent.name.replace('workflow:', ''),
+            id: parent.runId,
+          })}
+        >
+          Started by the run {parent.runId}
+        </a>
       )}
     </>
   )
@@ -237,7 +245,7 @@ function Actions(props: {
           send={(reason) => request('POST /api/jobs/cancel', { ...selection, reason })}
         >
           {subject} is canceled unless it has finished, and can never run again. What it has
-          committed is not undone. A workflow that waits for it treats it as failed.
+          committed is not undone. A run that waits for it treats it as failed.
         </ConfirmButton>
       )}
     </div>

@@ -131,7 +131,7 @@ function OverrideForm({
         [field, declared === null ? 'no limit' : `below ${declared}`] as const,
     ),
     ...filters.map((field) => [field, 'all'] as const),
-    ['for', pause && (kind === 'job' || kind === 'workflow') ? 'never' : 'at most 24h'] as const,
+    ['for', pause && kind === 'job' ? 'never' : 'at most 24h'] as const,
   ]
   const given = fields
     .map(([field]) => [field, values[field]?.trim() ?? ''] as const)

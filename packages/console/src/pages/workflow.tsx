@@ -1,19 +1,18 @@
 /**
- * One workflow: why it waits or how it ended, its timeline, and the operator's actions.
+ * One run: why it waits or how it ended, its timeline, and the operator's actions.
  */
-import { request } from '../api/client.ts'
 import type { WorkflowDetails } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
-import { ConfirmButton } from '../components/action-button.tsx'
 import { Loaded } from '../components/loaded.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
 import { Json, RelativeTime, ServiceName, Time, TraceLink } from '../components/values.tsx'
 import { NONE } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
+import { WorkflowActions } from './workflow/workflow-actions.tsx'
 import { WorkflowStatus } from './workflow/workflow-status.tsx'
 import { WorkflowTimeline } from './workflow/workflow-timeline.tsx'
 
-/** The address holds the workflow's `service`, `name` and `id`. */
+/** The address holds the run's `service`, `name` and `id`. */
 export function WorkflowPage() {
   const { service = '', name = '', id = '' } = useAddress().parameters
   const query = useQuery('GET /api/workflow', { service, name, id }, 1_000)
@@ -22,20 +21,20 @@ export function WorkflowPage() {
       title={name || 'Workflow'}
       parent={{ label: 'Workflows', url: pageUrl('workflows') }}
       description={<span class="mono">{id}</span>}
-      actions={query.data && <Actions workflow={query.data} />}
+      actions={query.data && <WorkflowActions workflow={query.data} />}
     >
       <Loaded query={query}>
         {(workflow) => (
           <>
             <Summary workflow={workflow} />
-            <WorkflowTimeline workflow={workflow} />
+            {workflow.timeline.length > 0 && <WorkflowTimeline workflow={workflow} />}
             <div class="columns">
-              <Card title="State">
+              <Card title="Input and result">
                 <div class="card-body">
-                  {workflow.state === null ? (
+                  {workflow.payloads === null ? (
                     <p class="muted">This token may not read payloads.</p>
                   ) : (
-                    <Json value={workflow.state} />
+                    <Json value={workflow.payloads} />
                   )}
                 </div>
               </Card>
@@ -48,43 +47,20 @@ export function WorkflowPage() {
   )
 }
 
-function Actions({ workflow }: { workflow: WorkflowDetails }) {
-  const { service, name, id } = workflow
-  return (
-    <>
-      {workflow.canRetry && (
-        <ConfirmButton
-          key="retry"
-          label="Retry"
-          title="Retry now"
-          send={(reason) => request('POST /api/workflow/retry', { service, name, id, reason })}
-        >
-          The failing step of <code>{id}</code> runs again now, instead of after its backoff.
-        </ConfirmButton>
-      )}
-      {workflow.canCancel && (
-        <ConfirmButton
-          key="cancel"
-          label="Cancel"
-          title="Cancel the workflow"
-          class="danger"
-          send={(reason) => request('POST /api/workflow/cancel', { service, name, id, reason })}
-        >
-          Workflow <code>{id}</code> stops, and the steps that may have taken effect are compensated
-          in reverse order. This cannot be undone.
-        </ConfirmButton>
-      )}
-    </>
-  )
-}
-
 function Summary({ workflow }: { workflow: WorkflowDetails }) {
+  const { service, parent } = workflow
   const traces = workflow.traceIds.map((traceId) => <TraceLink key={traceId} traceId={traceId} />)
   const facts = {
-    Service: <ServiceName name={workflow.service} />,
+    Service: <ServiceName name={service} />,
     Started: <RelativeTime atMs={workflow.startedAtMs} />,
-    Updated: <RelativeTime atMs={workflow.updatedAtMs} />,
-    'Next run': <RelativeTime atMs={workflow.wakeAtMs} />,
+    Due: <RelativeTime atMs={workflow.wakeAtMs} />,
+    ...(parent && {
+      Parent: (
+        <a href={pageUrl('workflow', { service, ...parent })}>
+          {parent.name} {parent.id}
+        </a>
+      ),
+    }),
     Traces: <span class="row wraps">{traces.length > 0 ? traces : NONE}</span>,
   }
   return (
@@ -102,15 +78,15 @@ function OperatorActions({ workflow }: { workflow: WorkflowDetails }) {
   return (
     <Card title="Operator actions">
       {workflow.audit.length === 0 && (
-        <p class="card-body muted">No operator has changed this workflow.</p>
+        <p class="card-body muted">No operator has changed this run.</p>
       )}
       <ul class="list">
-        {workflow.audit.map(({ atMs, action, actor, detail }) => (
+        {workflow.audit.map(({ atMs, action, actor, reason }) => (
           <li key={`${atMs} ${action}`}>
             <Time atMs={atMs} />
             <div>
               <strong>{action}</strong> by {actor}
-              <p class="muted">{detail}</p>
+              <p class="muted">{reason}</p>
             </div>
           </li>
         ))}

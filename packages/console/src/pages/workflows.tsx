@@ -1,5 +1,5 @@
 /**
- * The list of workflows, newest first.
+ * The runs of all workflows, newest first.
  */
 import { useStatus } from '../api/status.ts'
 import type { WorkflowSummary } from '../api/types.ts'
@@ -19,7 +19,6 @@ import { WorkflowStatus } from './workflow/workflow-status.tsx'
 const STATUSES = [
   'unfinished',
   'stuck',
-  'paused',
   'running',
   'compensating',
   'completed',
@@ -31,7 +30,7 @@ const STATUSES = [
 const COLUMNS: readonly Column<WorkflowSummary>[] = [
   { title: 'Status', width: 146, cell: (workflow) => <WorkflowStatus workflow={workflow} /> },
   {
-    title: 'Workflow',
+    title: 'Run',
     width: 390,
     cell: ({ service, name, id }) => (
       <a class="row-link" href={pageUrl('workflow', { service, name, id })}>
@@ -41,11 +40,10 @@ const COLUMNS: readonly Column<WorkflowSummary>[] = [
   },
   { title: 'Service', width: 110, cell: ({ service }) => <ServiceName name={service} /> },
   {
-    title: 'Current step',
-    cell: ({ activeSteps, stuckReason, lastError }) => (
+    title: 'Current step and last error',
+    cell: ({ steps, error }) => (
       <>
-        {activeSteps.join(', ')}{' '}
-        <span class="text-bad">{(stuckReason ?? lastError)?.replace(/^(HF_\w+):.*/s, '$1')}</span>
+        {steps.join(', ')} <span class="text-bad">{error?.replace(/^.*?(HF_\w+):.*/s, '$1')}</span>
       </>
     ),
   },
@@ -56,10 +54,10 @@ const COLUMNS: readonly Column<WorkflowSummary>[] = [
     cell: ({ startedAtMs }) => <RelativeTime atMs={startedAtMs} />,
   },
   {
-    title: 'Updated',
+    title: 'Due',
     width: 104,
     style: 'number',
-    cell: ({ updatedAtMs }) => <RelativeTime atMs={updatedAtMs} />,
+    cell: ({ wakeAtMs }) => <RelativeTime atMs={wakeAtMs} />,
   },
 ]
 
@@ -75,26 +73,26 @@ export function WorkflowsPage() {
   )
   const empty =
     Object.keys(parameters).length > 0 ? (
-      <EmptyState icon="search" title="No workflow matches">
-        <a href={pageUrl('workflows')}>Clear the filters</a> to see all workflows.
+      <EmptyState icon="search" title="No run matches">
+        <a href={pageUrl('workflows')}>Clear the filters</a> to see all runs.
       </EmptyState>
     ) : (
-      <EmptyState icon="workflow" title="No workflows yet">
+      <EmptyState icon="workflow" title="No runs yet">
         A workflow runs steps across services and undoes them if one fails. Declare one with{' '}
         <code>workflow()</code> and start it from a handler.
       </EmptyState>
     )
   return (
-    <Page title="Workflows" description="Workflows that either finish or are compensated.">
-      <OverrideNotes kind="workflow" />
+    <Page title="Workflows" description="Each run either completes or is compensated.">
+      <OverrideNotes kind="job" ofWorkflows />
       <div class="row wraps">
-        <SearchFilter name="id" label="Find a workflow by its full ID" />
+        <SearchFilter name="id" label="Find a run by its full ID" />
         <ServiceFilter />
         <SelectFilter name="status" label="Status" options={[['', 'Any status'], ...options]} />
         <LinkedFilter name="name" label="Workflow" />
         {stuckWorkflows > 0 && status !== 'stuck' && (
           <a href={pageUrl('workflows', { status: 'stuck' })}>
-            Show {countOf(stuckWorkflows, 'stuck workflow')}
+            Show {countOf(stuckWorkflows, 'stuck run')}
           </a>
         )}
       </div>
@@ -103,7 +101,7 @@ export function WorkflowsPage() {
           <>
             <Card>
               <Table
-                label="Workflows"
+                label="Runs"
                 columns={COLUMNS}
                 rows={items}
                 rowKey={(workflow) => `${workflow.service} ${workflow.name} ${workflow.id}`}

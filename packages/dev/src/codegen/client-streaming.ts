@@ -16,11 +16,16 @@ function toForm(files: Blob | readonly Blob[], json = '{}'): FormData {
 
 /** Receives server-sent events. Unlike `EventSource`, it sends a token and survives a 502 or 503. */
 export const eventsRuntime: string = String.raw`
-/** What a stream of events yields. It ends after 'refused' and 'failed'. */
+/** What a stream of events yields. It ends after 'end', 'refused' and 'failed'. */
 export type StreamMessage<Event, Refusal> =
   | { readonly kind: 'event'; readonly value: Event }
-  /** Load the current state now. A channel starts with this, and repeats it if events were lost. */
+  /**
+   * Discard what you have. A workflow's output then starts again. For a channel, load the current state now:
+   * it starts with this, and repeats it if events were lost.
+   */
   | { readonly kind: 'reload' }
+  /** Follows the last event of a workflow's output. */
+  | { readonly kind: 'end'; readonly status: 'completed' | 'compensated' | 'abandoned' | 'not-found' }
   /** The service cannot be reached, and the client keeps trying. */
   | { readonly kind: 'reconnecting'; readonly failure: Failure }
   | Extract<Outcome<never, Refusal>, { readonly kind: 'refused' | 'failed' }>
@@ -32,8 +37,10 @@ async function* listen<Event, Refusal>(
   client: ClientOptions,
   operation: Operation,
   input: unknown,
-  options: CallOptions = {},
+  given: KeyedCallOptions = {},
 ): AsyncGenerator<StreamMessage<Event, Refusal>, undefined> {
+  // A reconnect repeats a command, so it needs the same key.
+  const options = operation.isKeyed ? { ...given, idempotencyKey: given.idempotencyKey ?? crypto.randomUUID() } : given
   const isAborted = (): boolean => options.signal?.aborted === true
   let headers = client.headers ?? {}
   for (let failures = 0; !isAborted(); ) {
@@ -45,7 +52,11 @@ async function* listen<Event, Refusal>(
     else {
       for await (const lines of readBlocks(outcome.value)) {
         const [type, id, data] = ['event: ', 'id: ', 'data: '].map((name) => lines.find((line) => line.startsWith(name))?.slice(name.length))
-        if (type === 'end') return
+        if (type === 'end') {
+          const { status } = JSON.parse(data ?? '{}')
+          if (status !== undefined) yield { kind: 'end', status }
+          return
+        }
         if (id !== undefined) headers = { ...headers, 'last-event-id': id }
         if (data !== undefined) yield type === 'reload' ? { kind: 'reload' } : { kind: 'event', value: JSON.parse(data) }
       }

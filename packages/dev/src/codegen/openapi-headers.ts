@@ -26,8 +26,9 @@ export function describeEchoedHeaders(
   { services }: System,
   operation: Operation,
 ): readonly JsonObject[] {
-  if (operation.kind !== 'query') return []
+  if (operation.kind === 'event') return []
   const readsWrites =
+    operation.kind === 'query' &&
     operation.freshness === 'read-your-writes' &&
     findEventDependents(services).has(operation.contract)
   return [

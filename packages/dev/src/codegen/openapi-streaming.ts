@@ -40,7 +40,7 @@ export function describeStream(streaming: Streaming, event: JsonObject): JsonObj
   if (streaming.kind === 'download')
     return { 200: { description: 'Success.', content: { [streaming.contentType ?? '*/*']: {} } } }
   const description =
-    'Server-sent events. Reconnect with `Last-Event-ID`. After a `reload` event, load the current state. After an `end` event, stop.'
+    'Server-sent events. Reconnect with `Last-Event-ID`. After a `reload` event, discard what you have, and for a channel load the current state. After an `end` event, stop. For a workflow, its data has the `status` of the run.'
   return {
     200: { description, content: { 'text/event-stream': { 'x-holdfast-event': event } } },
     204: { description: 'The stream has ended.' },

@@ -363,9 +363,7 @@ function buildResponses(
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       ...(status === 204 || status === 205 ? {} : { content: { 'application/json': { schema } } }),
     },
-    ...(operation.kind === 'query' &&
-      operation.streaming &&
-      describeStream(operation.streaming, schema)),
+    ...(operation.streaming && describeStream(operation.streaming, schema)),
     ...Object.fromEntries(denials.map(([denied, text]) => [denied, failureResponse(text)])),
     ...Object.fromEntries(refusals),
     default: { $ref: '#/components/responses/failure' },

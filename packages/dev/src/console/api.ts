@@ -35,7 +35,12 @@ export interface Routes {
   'POST /api/jobs/cancel': Route<JobSelection & { all?: boolean } & Change, ChangeResult>
   'GET /api/workflows': Route<WorkflowQuery, Page<WorkflowSummary> & Gathered>
   'GET /api/workflow': Route<WorkflowRef, WorkflowDetails>
-  'POST /api/workflow/retry': Route<WorkflowRef & Change, ChangeResult>
+  /** With `assume`, it records that outcome of `step` instead. `result` is JSON text. */
+  'POST /api/workflow/retry': Route<
+    WorkflowRef & Change & { assume?: 'succeeded' | 'failed'; step?: string; result?: string },
+    ChangeResult
+  >
+  'POST /api/workflow/abandon': Route<WorkflowRef & Change, ChangeResult>
   'POST /api/workflow/cancel': Route<WorkflowRef & Change, ChangeResult>
   'GET /api/dead-letters': Route<NoParameters, { groups: DeadLetterGroup[] } & Gathered>
   /** Previews a redrive: returns the first 50 letters that the selection matches. */
@@ -267,6 +272,7 @@ export interface Status {
   /** Numbers for the navigation. They can be a few seconds old. */
   readonly counts: {
     readonly deadLetters: number
+    /** The runs that are stuck or parked. */
     readonly stuckWorkflows: number
     /** The queues in which a job is stuck, or has been due for over a minute. */
     readonly lateQueues: number
@@ -565,14 +571,14 @@ export interface LogLine {
 
 // Workflows
 
-/** Identifies one workflow. */
+/** Identifies one run. */
 export interface WorkflowRef {
   readonly service: string
   readonly name: string
   readonly id: string
 }
 
-/** `unmatched` means that events have arrived for a workflow that has not started. */
+/** `unmatched` means that events have arrived for a run that has not started. */
 export type WorkflowStatus =
   | 'running'
   | 'compensating'
@@ -581,81 +587,63 @@ export type WorkflowStatus =
   | 'abandoned'
   | 'unmatched'
 
-/** Workflows are listed by start time, newest first. */
+/** Runs are listed by start time, newest first. */
 export interface WorkflowQuery extends Paging {
   readonly service?: string
   readonly name?: string
   readonly id?: string
-  readonly status?: WorkflowStatus | 'unfinished' | 'stuck' | 'paused'
+  readonly status?: WorkflowStatus | 'unfinished' | 'stuck'
 }
 
-/** One line of a list of workflows. */
+/** One line of a list of runs. */
 export interface WorkflowSummary extends WorkflowRef {
   readonly status: WorkflowStatus
-  readonly key: string
   /** The steps in progress. */
-  readonly activeSteps: readonly string[]
-  /** The error of a step in progress whose last attempt failed. */
-  readonly lastError: string | null
+  readonly steps: readonly string[]
+  /** The last error of a step in progress, or why the run is parked or was compensated. */
+  readonly error: string | null
   readonly stuckReason: string | null
-  readonly isPaused: boolean
   readonly startedAtMs: number
-  readonly updatedAtMs: number
   readonly wakeAtMs: number | null
 }
 
-/** A workflow with its steps and its audit entries. */
+/** A run with its timeline and its audit entries. */
 export interface WorkflowDetails extends WorkflowSummary {
-  /** One sentence that says what the workflow waits for, or how it ended. */
+  /** One sentence that says what the run waits for, or how it ended. */
   readonly explanation: string
-  /** The steps that it has reached, and then the declared steps that it has not. */
-  readonly steps: WorkflowStep[]
-  readonly canRetry: boolean
+  readonly timeline: readonly WorkflowStep[]
   readonly canCancel: boolean
-  /** The workflow's state, or `null` if the admin token may not read payloads. */
-  readonly state: unknown
+  /** The input and the result, or `null` if the admin token may not read payloads. */
+  readonly payloads: { readonly input: unknown; readonly result?: unknown } | null
+  readonly parent: { readonly name: string; readonly id: string } | null
   readonly traceIds: string[]
   readonly audit: readonly {
     readonly atMs: number
     readonly action: string
     readonly actor: string
-    readonly detail: string
+    readonly reason: string
   }[]
 }
 
-/** One step of a workflow, or one iteration of a step in a loop. */
+/** A step that has begun, or its compensation. */
 export interface WorkflowStep {
-  /** The name, with loop indexes, such as `reserve[2]`. */
-  readonly path: string
-  /** Such as `call`, `run` or `fanOut`. It is `unknown` if this release does not declare the step. */
-  readonly kind: string
-  readonly status:
-    | 'pending'
-    | 'running'
-    | 'done'
-    | 'skipped'
-    | 'failed'
-    | 'compensating'
-    | 'compensated'
-  /** It stays true after the step is compensated. A step that failed can be compensated too. */
-  readonly hasSucceeded: boolean
+  readonly name: string
+  readonly isCompensation: boolean
   readonly isPivot: boolean
-  /** The operation that it calls, such as `payments.authorize`, or its child, such as `job export`. */
-  readonly callee: string | null
-  /** The operation or child that undoes it, or `local` or `run`. */
-  readonly compensation: string | null
-  readonly startedAtMs: number | null
-  readonly endedAtMs: number | null
-  readonly compensatedAtMs: number | null
+  /** The operation or the child, or else the kind of the step. */
+  readonly action: string
+  /** Such as `running`, `done` or `compensated`. */
+  readonly status: string
+  /** Of a compensation, only the end is recorded. */
+  readonly startedAtMs?: number | undefined
+  readonly endedAtMs?: number | undefined
   /** When a sleep ends or a wait times out. */
-  readonly dueAtMs: number | null
-  /** The consecutive failed attempts. Without `retryAtMs`, the step waits for an operator. */
-  readonly failures: {
-    readonly count: number
-    readonly error: string
-    readonly retryAtMs: number | null
-  } | null
-  readonly note: string | null
+  readonly dueAtMs?: number | undefined
+  /** The failed or delayed attempts. Without `retryAtMs`, the step waits for an operator. */
+  readonly setback?:
+    | { readonly failures: number; readonly error: string; readonly retryAtMs?: number | undefined }
+    | undefined
+  readonly note?: string | undefined
 }
 
 // Dead letters
@@ -815,8 +803,8 @@ export interface JobSummary {
     readonly message?: string | undefined
   } | null
   readonly error: string | null
-  /** The workflow that started it. */
-  readonly parent: { readonly name: string; readonly id: string } | null
+  /** The run that started it. Its name is `workflow:NAME`. */
+  readonly parent: { readonly name: string; readonly runId: string } | null
   /** The trace that enqueued it. */
   readonly traceId: string | null
   readonly enqueuedAtMs: number

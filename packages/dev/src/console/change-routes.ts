@@ -18,11 +18,11 @@ import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
 
 const CANCEL_MESSAGES = {
-  canceled: 'The workflow was canceled. Its completed steps will be undone.',
-  pending: 'The pivot is in progress. The workflow will be canceled only if the pivot fails.',
-  blocked: 'The cancellation is recorded, but has no effect while the workflow cannot run.',
-  compensating: 'The workflow is already being compensated.',
-  compensated: 'The workflow has already been compensated.',
+  canceled: 'The run was canceled. Its completed steps will be undone.',
+  pending: 'The pivot is in progress. The run will be compensated only if the pivot fails.',
+  'too-late': 'The run has passed its pivot. It is canceled only if it starts another cycle.',
+  compensating: 'The run is already being compensated.',
+  compensated: 'The run has already been compensated.',
 }
 
 const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
@@ -58,10 +58,20 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
     },
   },
   'POST /api/workflow/retry': {
-    parameters: [...WORKFLOW, 'reason'],
+    parameters: [...WORKFLOW, 'assume', 'step', 'result', 'reason'],
     run: async (context, given) => {
       await change(context, given, 'workflows.retry')
-      return { message: 'The workflow is being retried now.' }
+      const isAssumed = given.optionalText('assume') !== undefined
+      return { message: isAssumed ? 'The outcome was recorded.' : 'The run is being retried now.' }
+    },
+  },
+  'POST /api/workflow/abandon': {
+    parameters: [...WORKFLOW, 'reason'],
+    run: async (context, given) => {
+      const steps = await change(context, given, 'workflows.abandon')
+      const remaining =
+        steps.length === 0 ? '' : ` These steps were not undone: ${steps.join(', ')}.`
+      return { message: `The run was abandoned.${remaining}` }
     },
   },
   'POST /api/workflow/cancel': {

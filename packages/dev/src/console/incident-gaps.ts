@@ -23,7 +23,7 @@ const BUFFER_CONTENTS = {
   spans: 'spans',
   logs: 'log lines',
   changes: 'breaker and leader changes',
-  failures: 'unknown outcomes and stuck workflows',
+  failures: 'unknown outcomes and stuck runs',
   counts: 'intervals of traffic counts',
 } as const
 

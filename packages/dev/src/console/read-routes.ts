@@ -31,6 +31,7 @@ import { countLogs, LOG_LEVELS, LOGS_MAX, searchLogs } from './store/logs.ts'
 import { HOUR_MS, MINUTE_MS } from './store/tallies.ts'
 import * as traces from './store/traces.ts'
 import {
+  holdsRuns,
   listDifferences,
   listQueues,
   listReconciliations,
@@ -220,6 +221,7 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
   const { system, storage, fleet, faults, actor, publicOrigin, world } = context
   const snapshots = await fleet.snapshots()
   const databases = databasesOf(snapshots)
+  const queues = databases.flatMap(({ jobs = [] }) => jobs)
   const nowAtMs = world.clock.wallMs()
   return {
     actor,
@@ -241,12 +243,10 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     },
     counts: {
       deadLetters: sum(databases.flatMap(({ outbox }) => outbox.map((each) => each.deadLetters))),
-      stuckWorkflows: sum(
-        databases.flatMap(({ workflows }) => workflows.map((each) => each.stuck)),
-      ),
-      lateQueues: databases
-        .flatMap(({ jobs = [] }) => jobs)
-        .filter(({ ageMs, stuck }) => stuck > 0 || ageMs > MINUTE_MS).length,
+      stuckWorkflows: sum(queues.filter(holdsRuns).map(({ stuck, parked }) => stuck + parked)),
+      lateQueues: queues.filter(
+        (each) => !holdsRuns(each) && (each.stuck > 0 || each.ageMs > MINUTE_MS),
+      ).length,
       firingAlerts: listSlos(context).filter(({ status }) => status === 'burning').length,
       unknownOutcomes: countUnknownOutcomes(storage, nowAtMs - HOUR_MS),
       faults: faults?.size ?? 0,

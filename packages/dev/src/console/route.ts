@@ -17,7 +17,7 @@ export type Handlers<Method extends string> = {
   readonly [Name in keyof Routes & `${Method} ${string}`]: Handler<Routes[Name]['response']>
 }
 
-/** The parameters that identify a workflow. */
+/** The parameters that identify a run. */
 export const WORKFLOW: readonly string[] = ['service', 'name', 'id']
 
 /** The parameters that select jobs. */

@@ -1,7 +1,12 @@
 /**
  * The console's view of queues, replicas, streams, projections and drift, from the instances' snapshots.
  */
-import { parseDateMs, type Service, type ServiceSnapshot } from 'holdfast/internal'
+import {
+  parseDateMs,
+  type Service,
+  type ServiceSnapshot,
+  WORKFLOW_JOB_PREFIX,
+} from 'holdfast/internal'
 import type { Gathered, Replica, Routes } from './api.ts'
 import type { Sources } from './context.ts'
 
@@ -23,10 +28,15 @@ export async function listStreams(
   }
 }
 
+/** True for the queue of a workflow, whose runs have their own page. */
+export function holdsRuns({ job }: { readonly job: string }): boolean {
+  return job.startsWith(WORKFLOW_JOB_PREFIX)
+}
+
 /** Returns the queues of all services. One that declares no jobs can still have stored ones. */
 export async function listQueues(sources: Sources): Promise<Routes['GET /api/queues']['response']> {
   const { collect, unavailable } = await readDatabases(sources, () => true)
-  return { queues: collect(({ jobs }) => jobs), unavailable }
+  return { queues: collect(({ jobs }) => jobs?.filter((each) => !holdsRuns(each))), unavailable }
 }
 
 /** Returns the latest result of each reconciliation. */

@@ -2,6 +2,7 @@
  * Decides which pages the console's navigation leaves out.
  */
 import type { Service, ServiceSnapshot, System } from 'holdfast/internal'
+import { holdsRuns } from './stored-data.ts'
 
 /** A feature is used if it is declared, or if an instance reports it, as one of another release can. */
 export function listUnusedPages(
@@ -15,9 +16,12 @@ export function listUnusedPages(
   ): boolean => snapshots.flatMap((each) => select(each) ?? []).length > 0
   const isUsed = {
     slos: declares(({ objectives }) => objectives),
-    jobs: declares(({ jobs }) => jobs) || reports(({ database }) => database?.jobs),
+    jobs:
+      declares(({ jobs }) => jobs.filter(({ workflow }) => workflow === undefined)) ||
+      reports(({ database }) => database?.jobs?.filter((each) => !holdsRuns(each))),
     workflows:
-      declares(({ workflows }) => workflows) || reports(({ database }) => database?.workflows),
+      declares(({ workflows }) => workflows) ||
+      reports(({ database }) => database?.jobs?.filter(holdsRuns)),
     'dead-letters': eventEdges.length > 0,
     'unknown-outcomes': declares(({ uses }) => uses),
     leaders: declares(({ leaders, schedules }) => [...leaders, ...schedules]),

@@ -1,8 +1,12 @@
 /**
- * The console's view of workflows: one list across services, and the timeline of one workflow.
+ * The console's view of workflows: one list of runs across services, and the timeline of one run.
  */
-import { formatTimestamp, type OperationResults } from 'holdfast/internal'
-import { buildBackgroundWork, listSteps, type StepNode } from '../map/index.ts'
+import {
+  formatTimestamp,
+  type OperationResults,
+  timelineOf,
+  type TimelineStep,
+} from 'holdfast/internal'
 import { parseJson } from './admin-client.ts'
 import type {
   Gathered,
@@ -10,7 +14,6 @@ import type {
   WorkflowDetails,
   WorkflowQuery,
   WorkflowRef,
-  WorkflowStep,
   WorkflowSummary,
 } from './api.ts'
 import type { Sources } from './context.ts'
@@ -18,10 +21,9 @@ import { RequestError } from './request-error.ts'
 import { type Optional, PAGE_SIZE } from './store/filter.ts'
 import { findWorkflowTraceIds } from './store/traces.ts'
 
-type StoredWorkflow = OperationResults['workflows.show']
-type StepRecord = NonNullable<StoredWorkflow['progress']>['steps'][number]
+type StoredRun = OperationResults['workflows.show']
 
-/** Lists the workflows of all services, newest first. The cursor holds a position for each service. */
+/** Lists the runs of all services, newest first. The cursor holds a position for each service. */
 export async function listWorkflows(
   { system, fleet }: Sources,
   { service, name, id, status, cursor, limit = PAGE_SIZE }: Optional<WorkflowQuery>,
@@ -35,9 +37,7 @@ export async function listWorkflows(
   )
   const { items: all, unavailable } = await fleet.gather(services, async (each) => {
     const parameters = { ...positions.get(each), name, id, status, limit: limit + 1 }
-    return (await fleet.read(each, 'workflows.list', parameters)).map((workflow) =>
-      summarize(each, workflow),
-    )
+    return (await fleet.read(each, 'workflows.list', parameters)).map((run) => summarize(each, run))
   })
   const items = all.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
   for (const each of items)
@@ -52,128 +52,51 @@ export async function listWorkflows(
 
 function summarize(
   service: string,
-  workflow: OperationResults['workflows.list'][number],
+  run: OperationResults['workflows.list'][number],
 ): WorkflowSummary {
-  const { name, id, status, key, stuckReason, isPaused, startedAtMs, updatedAtMs, wakeAtMs } =
-    workflow
-  const progress = {
-    activeSteps: workflow.steps,
-    lastError: workflow.failingSteps[0]?.lastError ?? null,
-  }
-  const times = { startedAtMs, updatedAtMs, wakeAtMs }
-  return { service, name, id, status, key, stuckReason, isPaused, ...progress, ...times }
+  const { name, id, status, steps, error, stuckReason, startedAtMs, wakeAtMs } = run
+  return { service, name, id, status, steps, error, stuckReason, startedAtMs, wakeAtMs }
 }
 
-/** Returns one workflow with the steps that it has reached and those that it has not. */
+/** Returns one run with the steps of its current cycle. */
 export async function showWorkflow(
-  { system, fleet, storage }: Sources,
+  { fleet, storage }: Sources,
   { service, name, id }: WorkflowRef,
 ): Promise<WorkflowDetails> {
-  const workflow = await fleet.read(service, 'workflows.show', { name, id })
-  const { status, progress } = workflow
-  const node = buildBackgroundWork(system.services).workflows.find(
-    (each) => each.id === `${service}:${name}`,
-  )
-  const declared = listSteps(node?.steps ?? [])
-  const records = progress?.steps ?? []
-  const remaining = declared.filter((step) => !records.some((record) => record.name === step.name))
-  // A workflow that repeats can still be stopped before its next cycle.
-  const isTooLate = progress?.pivot === 'passed' && progress.cycle === undefined
-  const isUnfinished = status === 'running' || status === 'compensating'
+  const run = await fleet.read(service, 'workflows.show', { name, id })
+  const { status, input, result, parent, audit } = run
+  const timeline = timelineOf(run)
   return {
-    ...summarize(service, workflow),
-    explanation: explain(workflow, declared),
-    steps: [
-      ...records.map((record) =>
-        toStep(
-          record.path,
-          record,
-          declared.find((step) => step.name === record.name),
-        ),
-      ),
-      ...(status === 'completed'
-        ? []
-        : remaining.map((step) => toStep(step.name, undefined, step))),
-    ],
-    canRetry: isUnfinished && (workflow.failingSteps.length > 0 || workflow.stuckReason !== null),
-    canCancel: status === 'running' && !isTooLate && workflow.cancelReason === null,
-    state: progress?.state ?? null,
+    ...summarize(service, run),
+    explanation: explain(run, timeline),
+    timeline,
+    // After its pivot, a run can still be stopped before its next cycle.
+    canCancel: status === 'running' && run.cancelReason === null,
+    payloads:
+      input === null
+        ? null
+        : { input: parseJson(input), ...(result && { result: parseJson(result) }) },
+    parent,
     // A span has the ID without its tenant.
     traceIds: findWorkflowTraceIds(storage, service, name, id.replace(/^@[^/]*\//, '')),
-    audit: workflow.audit,
+    audit,
   }
 }
 
-function toStep(
-  path: string,
-  record: StepRecord | undefined,
-  step: StepNode | undefined,
-): WorkflowStep {
-  const failures = record?.failures
-  return {
-    path,
-    kind: step?.kind ?? 'unknown',
-    status: record?.status ?? 'pending',
-    hasSucceeded: record !== undefined && hasSucceeded(record, step),
-    isPivot: step?.phase === 'pivot',
-    ...targetsOf(step),
-    startedAtMs: record?.startedAtMs ?? null,
-    endedAtMs: record?.endedAtMs ?? null,
-    compensatedAtMs: record?.compensatedAtMs ?? null,
-    dueAtMs: record?.dueAtMs ?? null,
-    failures:
-      failures === undefined
-        ? null
-        : { count: failures.count, error: failures.error, retryAtMs: failures.retryAtMs ?? null },
-    note: record?.note ?? null,
-  }
-}
-
-function hasSucceeded(record: StepRecord, step: StepNode | undefined): boolean {
-  // The note of a step with jobs or children says why it has failed.
-  if (record.children !== undefined)
-    return (
-      record.assumedOutcome === 'succeeded' ||
-      (record.endedAtMs !== undefined && record.note === undefined)
-    )
-  return (step?.kind === 'call' ? record.hasSucceeded : record.mayHaveEffect) ?? false
-}
-
-function targetsOf(step: StepNode | undefined): Pick<WorkflowStep, 'callee' | 'compensation'> {
-  if (step?.kind === 'call')
-    return { callee: step.call.callee, compensation: step.compensation?.callee ?? null }
-  if (step === undefined || !('isCompensated' in step)) return { callee: null, compensation: null }
-  const callee = 'child' in step ? step.child : null
-  return { callee, compensation: step.isCompensated ? (callee ?? step.kind) : null }
-}
-
-function explain(workflow: StoredWorkflow, declared: readonly StepNode[]): string {
-  const { status, progress, stuckReason, failingSteps } = workflow
-  const cause = progress?.failure?.message ?? 'no reason was recorded'
+function explain(run: StoredRun, timeline: readonly TimelineStep[]): string {
+  const { status, stuckReason, error, cancelReason } = run
+  const cause = run.failure?.message ?? 'no reason was recorded'
   if (status === 'completed') return 'All steps have completed.'
   if (status === 'compensated') return `Its steps were undone: ${cause}`
   if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
-  if (workflow.isPaused) return 'An operator has paused it.'
   if (stuckReason !== null) return `It is stuck: ${stuckReason}`
-  const [failing] = failingSteps
-  if (failing !== undefined) {
-    const subject = failing.isCompensation ? 'The compensation of' : 'The step'
-    const problem = failing.attempts === 0 ? 'is delayed' : `failed on attempt ${failing.attempts}`
-    return `${subject} '${failing.path}' ${problem} and will be retried: ${failing.lastError}`
-  }
   if (status === 'compensating') return `Its steps are being undone: ${cause}`
-  if (workflow.cancelReason !== null) return `A cancellation is pending: ${workflow.cancelReason}`
-  const active = progress?.steps.findLast((record) => record.status === 'running')
+  if (error !== null) return `It will be retried: ${error}`
+  if (cancelReason !== null && run.pivot !== 'passed')
+    return `A cancellation is pending: ${cancelReason}`
+  const active = timeline.findLast((step) => step.status === 'running')
   if (active === undefined) return 'It is waiting for a worker.'
-  const step = declared.find(({ name }) => name === active.name)
-  if (step !== undefined && 'child' in step && active.children !== undefined) {
-    const { active: started, completed, failed } = active.children
-    return `It is waiting for the ${step.child}: ${started.length} in progress, ${completed} completed, ${failed} failed.`
-  }
-  const until = active.dueAtMs === undefined ? '' : ` until ${formatTimestamp(active.dueAtMs)}`
-  if (step?.kind === 'wait') return `It is waiting for ${step.events.join(' or ')}${until}.`
-  return step?.kind === 'sleep'
-    ? `It is sleeping${until}.`
-    : `The step '${active.path}' is running.`
+  if (active.dueAtMs === undefined) return `The step '${active.name}' is running.`
+  return `It is waiting in the step '${active.name}' until ${formatTimestamp(active.dueAtMs)}.`
 }

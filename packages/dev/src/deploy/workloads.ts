@@ -186,10 +186,8 @@ function shutdownSeconds(system: System, service: Service, config: Config): numb
     .flatMap(({ uses }) => uses.flatMap(edgeOperations))
     .filter(({ target }) => target === service.name)
     .map(({ policy }) => policy.deadlineMs)
-  const { jobs, workflows, leaders, followers, projections, dependencies } = service
-  const hasWorkers = [jobs, workflows, leaders, followers, projections].some(
-    ({ length }) => length > 0,
-  )
+  const { jobs, leaders, followers, projections, dependencies } = service
+  const hasWorkers = [jobs, leaders, followers, projections].some(({ length }) => length > 0)
   const totalMs =
     config.shutdownDelayMs +
     (hasRoutes ? config.public.timeoutMs : 0) +

@@ -7,8 +7,9 @@
  * A declaration lists the edges of a service, but not which handler uses which edge. The graph
  * therefore overestimates: a handler that can make calls is assumed to call each operation that its
  * service uses once, and a handler that can emit is assumed to emit every event. The `causes`
- * option replaces this estimate for individual handlers. An operation that a workflow, a leader or a
- * follower declares is assumed to be in `uses` for that reason, and is left out of the estimate.
+ * option replaces this estimate for individual handlers. An operation that a leader or a
+ * follower declares is assumed to be in `uses` for that reason, and is left out of the estimate. So is
+ * each command with an idempotency key in a service that has workflows.
  *
  * Invariants:
  *   G1. A handler without a prepare phase makes no calls, because it has no access to `call`.
@@ -57,6 +58,8 @@ export interface CallEdge {
    * key.
    */
   readonly isIdempotent: boolean
+  /** True if the operation undoes another one. */
+  readonly isCompensation: boolean
   readonly policy: EdgePolicySummary
   /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
@@ -233,9 +236,11 @@ export function mergeEdgesByName(calls: readonly CallEdge[]): ReadonlyMap<string
   return merged
 }
 
-/** Returns true if a workflow uses the edge only to compensate a step. */
-export function isCompensation({ backgroundCallers }: CallEdge): boolean {
-  return backgroundCallers.some((each) => each.isCompensation)
+/** True for a command that a workflow of the source can send, which needs an idempotency key. */
+export function isWorkflowCommand({ kind, isIdempotent, backgroundCallers }: CallEdge): boolean {
+  return (
+    kind === 'command' && isIdempotent && backgroundCallers.some((each) => each.kind === 'workflow')
+  )
 }
 
 function mergeEdges(one: CallEdge, other: CallEdge): CallEdge {
@@ -271,6 +276,7 @@ function buildCallEdges(
         operation: operation.name,
         kind: operation.kind,
         isIdempotent: operation.kind === 'query' || operation.keyed,
+        isCompensation: operation.kind === 'command' && operation.compensates !== undefined,
         policy: summarizePolicy(policy, isThirdParty({ external }, target)),
         resolved: policy,
         backgroundCallers: findBackgroundCallers(service, reference),
@@ -356,7 +362,7 @@ function assertDeclared(
 
 function buildHandlers(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
   const uses = calls
-    .filter(({ backgroundCallers }) => backgroundCallers.every(isAssumedCaller))
+    .filter((edge) => edge.backgroundCallers.every(isAssumedCaller) && !isWorkflowCommand(edge))
     .map((edge) => ({ edge, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')

@@ -3,12 +3,7 @@
  */
 export { type BreakingChange, findBreakingChanges } from './diff/compatibility.ts'
 export { type Difference, diffMaps } from './diff/diff.ts'
-export {
-  renderBreakingChanges,
-  renderDifferences,
-  renderWorkflowConflicts,
-} from './diff/markdown.ts'
-export { findWorkflowConflicts, type WorkflowConflict } from './diff/workflow-conflicts.ts'
+export { renderBreakingChanges, renderDifferences } from './diff/markdown.ts'
 export { type CallEdge, buildGraph } from './graph.ts'
 export {
   DIALECT,
@@ -33,16 +28,12 @@ export {
 export { readOtlp, type Span } from './observed/otlp.ts'
 export { type TraceMap, buildTraceMap } from './observed/traces.ts'
 export { type UndeclaredEdge, findUndeclaredEdges } from './observed/undeclared-edges.ts'
-export { workflowJson } from './render/background-json.ts'
 export { describeBackgroundUses } from './render/background-uses.ts'
-export { renderWorkflowMermaid } from './render/background-mermaid.ts'
-export { renderWorkflowText } from './render/background-text.ts'
 export { type Json, toJson } from './render/json.ts'
 export { keyName } from './render/key-name.ts'
 export { renderMermaid } from './render/mermaid.ts'
-export { renderWorkflowSvg, renderSvg, type SvgOptions } from './render/svg.ts'
+export { renderSvg, type SvgOptions } from './render/svg.ts'
 export { formatFinding, type Paint, renderText, type Tone } from './render/text.ts'
 export { buildMap, type MapOptions, type SystemMap } from './system-map.ts'
-export { buildBackgroundWork, listSteps, type StepNode } from './background.ts'
 export { describeCall, describeEntryPoint, describeEvent } from './render/edge-label.ts'
 export { layOut } from './render/layout.ts'

@@ -33,7 +33,7 @@ export type { CaseCoverage } from './features/case-coverage.ts'
 export { COMMIT_ROWS_MAX, type JobCase, type JobCommitCoverage } from './features/jobs/coverage.ts'
 export type {
   WorkflowCase,
-  WorkflowCaseCoverage,
+  WorkflowCoverage,
   WorkflowStepCoverage,
 } from './features/workflows/coverage.ts'
 export {

@@ -126,7 +126,7 @@ function burnCondition(rule: BurnRule, labels: Labels): string {
   return `${condition} or ${overdueEvents(labels)} >= ${overdueMax}`
 }
 
-/** A system without jobs has these too, because an earlier release may have left some behind. */
+/** A system without jobs has these too, because an earlier release may have left some behind. A run is the job `workflow:NAME`. */
 function jobAlerts(system: string): readonly Rule[] {
   const byJob = ['system', 'service', 'job'] as const
   const jobs = `{{ $labels.${prometheusLabel('job')} }} jobs`
@@ -139,7 +139,7 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} have been due for over 15 minutes`,
-        description: 'No process runs them, or they arrive faster than their limits allow.',
+        description: `No process runs them, or they arrive faster than their limits allow. Run ${listCommand('')} to see them.`,
         runbook: runbook('jobs-are-waiting'),
       },
     },
@@ -150,7 +150,7 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} keep failing or postponing themselves`,
-        description: 'Run `holdfast jobs list --status stuck` to see their last errors.',
+        description: `Run ${listCommand(' --status stuck')} to see their last errors.`,
         runbook: runbook('jobs-are-stuck'),
       },
     },
@@ -162,16 +162,20 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} are parked`,
-        description: 'Run `holdfast jobs list --status parked` to see why.',
+        description: `Run ${listCommand(' --status parked', ' --status stuck')} to see why.`,
         runbook: runbook('jobs-are-parked'),
       },
     },
   ]
 }
 
+/** Returns a template that names the command which lists the jobs or the runs of an alert. */
+function listCommand(ofJobs: string, ofRuns = ofJobs): string {
+  return `{{ if match "^workflow:" $labels.${prometheusLabel('job')} }}\`holdfast workflows list${ofRuns}\`{{ else }}\`holdfast jobs list${ofJobs}\`{{ end }}`
+}
+
 function operationAlerts(system: string): readonly Rule[] {
   const deadLetters = select('deadLetters', { system })
-  const stuck = select('workflows', { system, state: 'stuck' })
   return [
     {
       alert: 'HoldfastEventsStuck',
@@ -203,18 +207,6 @@ function operationAlerts(system: string): readonly Rule[] {
         summary: `a partition of {{ $labels.${prometheusLabel('topic')} }} is stopped`,
         description: 'Run `holdfast kafka status` to see why.',
         runbook: runbook('a-kafka-partition-is-stopped'),
-      },
-    },
-    {
-      alert: 'HoldfastWorkflowsStuck',
-      expr: `${aggregate('max', ['system', 'service', 'workflow'], stuck)} > 0`,
-      // A workflow that is stuck on an outage continues by itself when the outage ends.
-      for: '10m',
-      labels: { severity: 'ticket' },
-      annotations: {
-        summary: `{{ $labels.${prometheusLabel('workflow')} }} workflows are stuck`,
-        description: 'Run `holdfast workflows list --status stuck` to see why.',
-        runbook: runbook('workflows-are-stuck'),
       },
     },
   ]

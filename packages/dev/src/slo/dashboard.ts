@@ -115,10 +115,7 @@ function listRows({ name, services, eventEdges }: System): Record<string, readon
       ),
       ...onlyIf(
         services.some(({ workflows }) => workflows.length > 0),
-        [
-          gauge('Unfinished workflows', 'max', ['workflows'], ['service', 'workflow', 'state']),
-          rate('Workflow changes', 'workflowChanges', ['service', 'workflow', 'change']),
-        ],
+        [rate('Workflow changes', 'workflowChanges', ['service', 'workflow', 'change'])],
       ),
       ...onlyIf(hasLeases, [gauge('Held leases', 'sum', ['leasesHeld'], ['service', 'lease'])]),
     ],

@@ -101,7 +101,7 @@ function addOperationalCommands(cli: Command): void {
   )
   addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
   addWorkflowCommands(
-    cli.command('workflows').description('inspect, retry, cancel and pause workflows'),
+    cli.command('workflows').description('inspect, retry and cancel the runs of workflows'),
   )
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(

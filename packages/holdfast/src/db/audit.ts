@@ -31,8 +31,6 @@ export interface AuditedChange {
   readonly action: string
   /** The number of events or jobs that this transaction affects. It is added to the entry's count. */
   readonly count?: number
-  /** True if the feature deletes the entry itself, because it needs it for longer. */
-  readonly isKept?: boolean
 }
 
 /** One action of an operator. */
@@ -58,25 +56,24 @@ export const AUDIT_RETENTION = `interval '90 days'`
 const WRITE = `
   with expired as (
     delete from hf.audit where id in (
-      select id from hf.audit where not is_kept and at < now() - ${AUDIT_RETENTION}
+      select id from hf.audit where at < now() - ${AUDIT_RETENTION}
       limit 100 for update skip locked))
-  insert into hf.audit as entry (id, kind, name, item, action, count, actor, reason, is_kept)
-  values (coalesce($1::uuid, gen_random_uuid()), $2, $3, $4, $5, $6, $7, $8, $9)
+  insert into hf.audit as entry (id, kind, name, item, action, count, actor, reason)
+  values (coalesce($1::uuid, gen_random_uuid()), $2, $3, $4, $5, $6, $7, $8)
   on conflict (id) do update set count = entry.count + excluded.count`
 
 /** Returns the statement that records a change. Run it in the transaction that makes the change. */
 export function auditStatement(operator: Operator, change: AuditedChange): Statement {
   const { entryId = null, actor, reason = '' } = operator
-  const { kind, name, item = null, action, count = 0, isKept = false } = change
-  return { text: WRITE, params: [entryId, kind, name, item, action, count, actor, reason, isKept] }
+  const { kind, name, item = null, action, count = 0 } = change
+  return { text: WRITE, params: [entryId, kind, name, item, action, count, actor, reason] }
 }
 
-// A feature that keeps its entries marks the deletion of their subject, which is not an operator's action.
 const SELECT = `
   select id::text, floor(extract(epoch from at) * 1000)::float8 as "atMs", kind,
     name || coalesce(' ' || item, '') as subject, action, count, actor, reason
   from hf.audit
-  where at >= to_timestamp($1::float8 / 1000) and (actor <> 'holdfast' or action <> 'deleted') and ${isOwnedSql()}
+  where at >= to_timestamp($1::float8 / 1000) and ${isOwnedSql()}
   order by at desc limit ${AUDIT_ENTRIES_MAX}`
 
 /** Returns the latest actions on the databases of one service since a time, newest first. */

@@ -8,8 +8,7 @@
  *
  * Invariants:
  *   I1. A relay statement reads no more of a backlog than it returns or counts.
- *   Q1. The rows that a statement of the workflow worker reads do not depend on how many workflows are
- *       sleeping, finished or ready. Under an old snapshot, this also needs the workflows' `scan-bounds.ts`.
+ *   Q1. The rows that a statement of the job worker reads do not depend on how many jobs are scheduled, finished or ready.
  *
  * Use these settings only in Holdfast's own transactions. In a caller-managed transaction they
  * would also apply to the caller's later statements and to its commit.

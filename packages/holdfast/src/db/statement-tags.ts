@@ -17,8 +17,7 @@
  * - `application-data`: uses a table of the framework that holds the application's data.
  * - `independent-write`: does not look like a write, and what it writes does not depend on the application's rows.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
- * - `workflow-poll`: looks for workflows that are due or expired. A printed trace hides it.
- * - `job-poll`: does the same for jobs and server-sent events, or renews the leases of jobs.
+ * - `job-poll`: looks for due or expired jobs or for server-sent events, or renews the leases of jobs. A printed trace hides it.
  */
 export type StatementTag =
   | 'emit'
@@ -30,7 +29,6 @@ export type StatementTag =
   | 'application-data'
   | 'independent-write'
   | 'unlogged'
-  | 'workflow-poll'
   | 'job-poll'
 
 /** Returns the comment that gives a statement a tag. */

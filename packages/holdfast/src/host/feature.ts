@@ -4,7 +4,7 @@
  * It is internal, and every member has a caller. `features/index.ts` lists the implementations.
  */
 import type { ConnectionPool, FeatureTables, MigrateResult, Migration } from '../db/index.ts'
-import type { BackgroundWorker, DueWork, Heartbeat } from '../execution/background/index.ts'
+import type { BackgroundWorker, DueWork } from '../execution/background/index.ts'
 import type { ReplicaRouter, ServiceContext, ServiceHooks } from '../execution/context/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
@@ -35,17 +35,10 @@ export interface Feature {
   readonly shardTables?: readonly string[]
   /** The triggers that may stay enabled while a move inserts and deletes rows. */
   readonly moveSafeTriggers?: readonly string[]
-  /**
-   * True if a service that does not use the feature starts its worker, without `verify`, once another
-   * release has created its tables. @defaultValue the worker starts with the next instance
-   */
-  readonly startsWhenInstalled?: boolean
   /** Runs when an operator announces a restore, if the feature's tables exist. */
   readonly afterRestoreSql?: string
   /** Tells the simulator when the work in its tables is due. */
   readonly dueWork?: DueWork | readonly DueWork[]
-  /** The timestamp that the simulator has to renew when it skips time. */
-  readonly heartbeat?: Heartbeat
   /** Its operator actions by name, such as `workflows.retry` (`admin/registry.ts`). */
   readonly operations?: Readonly<Record<string, AdminOperation>>
   overrideTargets?(service: Service): readonly Target[]

@@ -100,6 +100,8 @@ export interface Command<
   readonly retentionMs: number
   /** The name of the command that this one undoes, if it was declared with `compensation`. */
   readonly compensates: Compensates
+  /** Present if the output is the schema of server-sent events. */
+  readonly streaming?: Streaming
   readonly http: HttpRoute | undefined
 }
 
@@ -231,7 +233,7 @@ interface RouteOption<Route> {
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
   /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
   readonly input: I
-  /** The schema of the output. @defaultValue no output */
+  /** The schema of the output, or `serverSentEvents(schema)`. @defaultValue no output */
   readonly output?: O
   /**
    * The business errors that the command can return: the schema of each error's data, by error
@@ -335,7 +337,7 @@ export function command(
   return {
     kind: 'command',
     input: options.input,
-    output: options.output ?? voidSchema,
+    ...unwrapOutput(options.output ?? voidSchema),
     refuses: options.refuses ?? {},
     keyed: options.idempotencyKey !== undefined,
     idempotencyKey: options.idempotencyKey,
@@ -479,7 +481,7 @@ function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
 }
 
 /**
- * Describes what is wrong with the versions of an event or a workflow's state, if anything. Each version from the oldest
+ * Describes what is wrong with the versions of an event or a stored input, if anything. Each version from the oldest
  * supported one needs an upcaster to the next.
  */
 export function checkVersions(

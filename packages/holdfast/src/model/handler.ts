@@ -37,6 +37,7 @@ import type {
   Push,
   PushedEvent,
   StreamedOutput,
+  WorkflowWatch,
 } from './streaming/streamed-output.ts'
 import type { UploadContext } from './streaming/upload.ts'
 
@@ -145,7 +146,7 @@ export interface CallOptions {
 export interface BasePrepareContext<Tx = unknown> {
   /** Calls an operation through one of the edges in the service's `uses`. */
   readonly call: Call
-  /** Reads and awaits this service's workflows. */
+  /** Reads and awaits the runs of this service's workflows. */
   readonly workflows: WorkflowWaiter
   /** Reads this service's jobs. */
   readonly jobs: JobReader
@@ -184,7 +185,7 @@ export interface TransactionContext<C extends Contract, Tx> extends PrincipalCon
   readonly emit: Emit<C>
   /** Sends a server-sent event of at most 16 KiB to a channel's clients, if the transaction commits. */
   readonly push: Push<C>
-  /** Starts, reads and cancels this service's workflows in the transaction. */
+  /** Starts, reads and cancels the runs of this service's workflows in the transaction, and sends them events. */
   readonly workflows: WorkflowWriter
   /** Enqueues, reads and cancels this service's jobs in the transaction. */
   readonly jobs: JobWriter
@@ -237,7 +238,7 @@ export interface QueryContext<Op, Tx> {
   readonly tx: Tx
   /** Sets headers and cookies for a client of the public route. */
   readonly response: HttpResponse
-  /** Reads this service's workflows. */
+  /** Reads the runs of this service's workflows. */
   readonly workflows: WorkflowReader
   /** Reads this service's jobs. */
   readonly jobs: JobReader
@@ -287,6 +288,11 @@ export type QueryOutput<Op, Tx> = Op extends { readonly output: StreamedOutput<'
     ? EventSelection<PushedEvent<Op>>
     : Sendable<HandlerOutput<Op>>
 
+/** What the handler of a command returns on success. */
+export type CommandOutput<Op> = Op extends { readonly output: StreamedOutput<'events'> }
+  ? WorkflowWatch<PushedEvent<Op>>
+  : Sendable<HandlerOutput<Op>>
+
 /** The type of the handler for an operation. */
 export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
   readonly compensates: infer Name extends keyof C
@@ -300,7 +306,7 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
     ? HandlerDefinition<
         PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
         CommandContext<C, Op, Tx>,
-        ResultOf<Op>
+        ResultOf<Op, CommandOutput<Op>>
       >
     : HandlerDefinition<
         PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,

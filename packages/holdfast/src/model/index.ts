@@ -384,10 +384,13 @@ export {
   type DownloadOptions,
   type EventSelection,
   type JobWatch,
+  type MappedWorkflowWatch,
   type Push,
   serverSentEvents,
   type StreamedOutput,
   watchJob,
+  watchWorkflow,
+  type WorkflowWatch,
   type Streaming,
 } from './streaming/streamed-output.ts'
 export { bodyStyleOf, isStreamed } from './streaming/streamed-routes.ts'

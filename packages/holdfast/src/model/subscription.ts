@@ -64,7 +64,7 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly lag?: LagTarget
   /** The name of the follower that handles the event instead of `handler`. */
   readonly follower?: string
-  /** True if the event is also passed to the workflows that wait for it, in the same transaction. */
+  /** True if the event is also passed to the runs that wait for it, in the same transaction. */
   readonly isAwaitedByWorkflow?: boolean
   /** Present in a sharded service. */
   readonly shardBy?: ShardKeyFunction

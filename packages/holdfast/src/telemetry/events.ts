@@ -183,7 +183,7 @@ export type TelemetryEvent =
       readonly error: string
     }
   | {
-      /** A workflow changed. The change has been committed. */
+      /** A run of a workflow changed. The change has been committed. */
       readonly type: 'workflow'
       readonly service: string
       readonly workflow: string
@@ -191,11 +191,13 @@ export type TelemetryEvent =
       readonly change: WorkflowChange
       readonly step: string | undefined
       readonly kind?: StepKind
-      /** The operation or the job that the step uses. */
+      /** The operation or the child that the step uses. */
       readonly target?: string | undefined
       /** Set if the step can be undone: the operation, or else `'function'`. */
       readonly compensation?: string | undefined
       readonly isPivot?: boolean | undefined
+      /** How often the run has called `again`, if it has. */
+      readonly cycle?: number
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
       readonly traceId: string | undefined

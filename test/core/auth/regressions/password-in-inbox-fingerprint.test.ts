@@ -7,7 +7,7 @@ import { hash, scryptSync } from 'node:crypto'
 import { test } from 'node:test'
 import { command, contract, edge, workflow, service, system } from 'holdfast'
 import { z } from 'zod'
-import { startWorkflow } from 'holdfast/node'
+import { workflowsIn } from 'holdfast/node'
 import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
 import { IdempotencyKeyDeriver } from '../../../../packages/holdfast/src/rpc/client/derived-keys.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
@@ -29,9 +29,9 @@ const declared = {
 }
 const onboarding = workflow(accounts, noDatabase, {
   name: 'onboarding',
-  state: input,
+  input,
   id: ({ email }) => email,
-  steps: (steps) => steps.local('welcome', () => {}),
+  run: async () => {},
 })
 const ada = { email: 'ada@example.com', password: 'winter731204' }
 
@@ -64,19 +64,19 @@ for (const engine of engines) {
     ])
   })
 
-  test(`${engine.name}: a workflow has a slow hash of a state with a password, and compares it`, async (t) => {
+  test(`${engine.name}: a run has a slow hash of an input with a password, and compares it`, async (t) => {
     const database = await createDatabaseWithTables(engine, 'select 1')
     t.after(() => database.close())
     await migrate(database, [{ number: 1, name: 'tables', sql: 'select 1' }], ALL_FEATURES)
-    const start = async (state: z.infer<typeof input>): Promise<boolean> =>
-      (await startWorkflow(database, onboarding, state)).isNew
+    const start = async (account: z.infer<typeof input>): Promise<boolean> =>
+      (await workflowsIn(database).start(onboarding, account)).isNew
 
     assert.deepEqual([await start(ada), await start(ada)], [true, false])
     await assert.rejects(start({ ...ada, password: 'another' }), { code: 'HF_WORKFLOW_CONFLICT' })
     await start({ email: 'ben' })
 
     const { rows } = await database.query(
-      `select encode(fingerprint, 'hex') as hex from hf.workflow order by id`,
+      `select encode(decode(context->>'fingerprint', 'base64'), 'hex') as hex from hf.job order by run_id`,
     )
     assert.deepEqual(rows, [
       { hex: slowHash(JSON.stringify(ada), `onboarding\0${ada.email}\0`).slice(0, 32) },

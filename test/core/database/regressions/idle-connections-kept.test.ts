@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, mock, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { connectPostgres, fromPg, outbox, startWorkflow } from 'holdfast/node'
+import { connectPostgres, fromPg, outbox, workflowsIn } from 'holdfast/node'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { waitFor } from '../../../support/leaders/wait-for.ts'
@@ -36,9 +36,9 @@ async function createUrls(): Promise<ShopUrls> {
 }
 
 const isProbe = (text: string): boolean =>
-  ['hf.outbox', 'hf.workflow', 'hf.job_schedule'].every((table) => text.includes(table))
+  ['hf.outbox', 'hf.job ', 'hf.job_schedule'].every((table) => text.includes(table))
 
-/** Waits for a probe on behalf of the relay, the workflow worker and the scheduler. */
+/** Waits for a probe on behalf of the relay, the job worker and the scheduler. */
 async function waitUntilAsleep({ orders: url }: ShopUrls): Promise<void> {
   const start = statementsOf(url).length
   await waitFor('all workers sleep', () => statementsOf(url).slice(start).some(isProbe))
@@ -103,7 +103,7 @@ describe('an idle service', { concurrency: true }, () => {
 
     await client.query(`begin; insert into orders (id) values ('a')`)
     await outbox(orders, shop).placed(fromPg(client), { id: 'a' }, { delay: '1s' })
-    await startWorkflow(fromPg(client), confirmation, { id: 'a' })
+    await workflowsIn(fromPg(client)).start(confirmation, { id: 'a' })
     await client.query(`update hf.job_schedule set slot_at = now(), next_at = now(); commit`)
     await client.end()
 

@@ -9,11 +9,10 @@ import {
   connectPostgres,
   fence,
   fromPg,
-  getWorkflow,
   outbox,
   readMigrations,
   runOnce,
-  startWorkflow,
+  workflowsIn,
 } from 'holdfast/node'
 import { Client, Pool } from 'pg'
 import {
@@ -100,9 +99,9 @@ test("the application's own transaction finds the schema, even without a search 
   await runOnce(tx, 'a', async () => {
     await client.query(`insert into orders.orders (id) values ('a')`)
     await outbox(orders, shop).placed(tx, { id: 'a' })
-    await startWorkflow(tx, confirmation, { id: 'a' })
+    await workflowsIn(tx).start(confirmation, { id: 'a' })
   })
-  assert.equal((await getWorkflow(tx, confirmation, 'a'))?.status, 'running')
+  assert.equal((await workflowsIn(tx).get(confirmation, 'a'))?.status, 'running')
   await client.query('commit')
   await client.end()
 
@@ -123,8 +122,8 @@ test("the application's own transaction cannot write to the tables of another se
   await client.query('begin')
   await runOnce(tx, 'a', async () => null)
   await assert.rejects(outbox(orders, shop).placed(tx, { id: 'a' }), refused)
-  await assert.rejects(startWorkflow(tx, confirmation, { id: 'a' }), refused)
-  await assert.rejects(getWorkflow(tx, confirmation, 'a'), refused)
+  await assert.rejects(workflowsIn(tx).start(confirmation, { id: 'a' }), refused)
+  await assert.rejects(workflowsIn(tx).get(confirmation, 'a'), refused)
   await client.query('set local search_path = orders')
   await outbox(orders, shop).placed(fromPg(client), { id: 'a' })
 

@@ -1,12 +1,12 @@
 /**
- * A tenant's single event waited for half of another tenant's backlog, while a job waited for a few items.
+ * A tenant's single event or keyed saga waited for half of another tenant's backlog, while a job waited for a few items.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EventRig } from '../../../conformance/work-queue/event-rig.ts'
 import { TRANSPORTS } from '../../../conformance/work-queue/event-transports.ts'
+import { KINDS } from '../../../conformance/work-queue/kinds.ts'
 import { range, tenant, WorkRig } from '../../../conformance/work-queue/rig.ts'
-import { jobDriver } from '../../../features/jobs/driver.ts'
 import { postgres } from '../../../support/databases.ts'
 
 const BACKLOG = range(1_000).map(String)
@@ -36,13 +36,15 @@ for (const transport of TRANSPORTS)
     await assertShortWait(rig)
   })
 
-test("a tenant's job waits for little of another tenant's backlog", async () => {
-  await using rig: WorkRig = await WorkRig.open(postgres, jobDriver(), {
-    concurrency: { maxPerKey: 1 },
-    run: () => rig.time.sleep(WORK_MS).then(() => 'done' as const),
-  })
-  const items = BACKLOG.map((label) => ({ label, key: label }))
-  await rig.enqueue(items, tenant('busy'))
-  await rig.enqueue([{ label: 'quiet', key: 'quiet' }], tenant('quiet'))
-  await assertShortWait(rig)
-})
+for (const kind of KINDS)
+  for (const hasKeys of [true, false])
+    test(`a tenant's ${kind.name} wait for little of another tenant's backlog, ${hasKeys ? 'with' : 'without'} keys`, async () => {
+      await using rig: WorkRig = await WorkRig.open(postgres, kind, {
+        ...(hasKeys && { concurrency: { maxPerKey: 1 } }),
+        run: () => rig.time.sleep(WORK_MS).then(() => 'done' as const),
+      })
+      const toItem = (label: string) => (hasKeys ? { label, key: label } : { label })
+      await rig.enqueue(BACKLOG.map(toItem), tenant('busy'))
+      await rig.enqueue([toItem('quiet')], tenant('quiet'))
+      await assertShortWait(rig)
+    })

@@ -54,12 +54,13 @@ export function declareOffice({ isSharded }: { readonly isSharded: boolean }): S
   const ifSharded = <T>(shardBy: T) => (isSharded ? { shardBy } : {})
   const file = workflow(desk, database, {
     name: 'file',
-    state: Item,
+    input: Item,
     id: ({ id }) => id,
     timeout: '7d',
-    ...ifSharded(({ state }: { state: { key: string } }) => state.key),
-    steps: (steps) =>
-      steps.local('stamp', () => {
+    ...ifSharded(({ input }: { input: { key: string } }) => input.key),
+    retry: ['1h'],
+    run: (w) =>
+      w.transaction('stamp', () => {
         throw new Error('out of ink')
       }),
   })

@@ -31,9 +31,9 @@ const toPrices = edge(prices, { deadline: '10s', concurrency: 10 })
 
 const slow = workflow(orders, database, {
   name: 'slow',
-  state: Id,
+  input: Id,
   id: ({ id }) => id,
-  steps: (steps) => steps.call('quote', toPrices.quote, { input: () => ({ id: 'slow' }) }),
+  run: (w) => w.call('quote', toPrices.quote, { id: 'slow' }),
 })
 
 const shop = system('shop', {

@@ -49,13 +49,13 @@ const users = contract('users', {
 
 const welcome = workflow(users, database, {
   name: 'welcome',
-  state: User,
+  input: User,
   id: ({ id }) => id,
-  concurrency: { key: ({ email }) => email, maxPerKey: 1 },
-  steps: (steps) =>
-    steps.local('greet', async ({ state }) => {
-      if (state.id === 'json') JSON.parse(state.email)
-      await failInOrm(state.email)
+  key: ({ email }) => email,
+  run: (w, { id, email }) =>
+    w.transaction('greet', async () => {
+      if (id === 'json') JSON.parse(email)
+      await failInOrm(email)
     }),
 })
 

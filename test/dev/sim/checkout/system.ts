@@ -1,8 +1,18 @@
 /**
  * A checkout workflow with every form of compensation, into which one realistic bug can be built.
  */
-import { command, compensation, contract, edge, workflow, service, sql, system } from 'holdfast'
-import type { Scenario } from 'holdfast-dev/sim'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  Refused,
+  service,
+  sql,
+  system,
+  workflow,
+} from 'holdfast'
+import type { FaultKind, Scenario, SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 /** The mistakes that `createCheckout` can make. */
@@ -78,34 +88,33 @@ export function createCheckout(bug?: Bug) {
   const { partnerService, api } = createPartner(bug)
   const checkout = workflow(shop, database, {
     name: 'checkout',
-    state: Order,
+    input: Order,
     id: ({ orderId }) => orderId,
-    steps: (steps) =>
-      steps
-        .call('reserve', api.reserve, { input: ({ state }) => state, compensate: api.release })
-        .call('charge', api.charge, {
-          input: ({ state }) => state,
-          compensate: { call: api.refund, input: ({ id }) => ({ orderId: id, customer: 'ada' }) },
-        })
-        .local(
-          'points',
-          async ({ tx, id }) => void (await tx.query(BOOK, [id, 5])),
-          bug === 'no-local-compensation'
-            ? {}
-            : {
-                compensate: async ({ tx, id }) => {
-                  if (bug === 'compensation-throws')
-                    throw new RangeError('points cannot be negative')
-                  await tx.query(BOOK, [id, -5])
-                },
+    async run(w, order) {
+      const { orderId } = order
+      await w.call('reserve', api.reserve, order, { compensate: api.release })
+      await w.call('charge', api.charge, order, {
+        compensate: { call: api.refund, input: () => ({ orderId, customer: 'ada' }) },
+      })
+      await w.transaction(
+        'points',
+        async ({ tx }) => void (await tx.query(BOOK, [orderId, 5])),
+        bug === 'no-local-compensation'
+          ? {}
+          : {
+              compensate: async ({ tx }) => {
+                if (bug === 'compensation-throws') throw new RangeError('points cannot be negative')
+                await tx.query(BOOK, [orderId, -5])
               },
-        )
-        .pivot('ship', api.ship, { input: ({ state }) => state })
-        .call('notify', api.notify, {
-          input: ({ state }) => state,
-          ...(bug === 'refusal-after-pivot' ? {} : { onRefused: () => ({}) }),
-        })
-        .local('audit', () => {}, { if: ({ state }) => state.amount > 1_000 }),
+            },
+      )
+      await w.call('ship', api.ship, order, { pivot: true })
+      try {
+        await w.call('notify', api.notify, order, { compensate: false })
+      } catch (error) {
+        if (bug === 'refusal-after-pivot' || !(error instanceof Refused)) throw error
+      }
+    },
   })
   const shopService = service(shop, database, {
     uses: [api],
@@ -115,6 +124,24 @@ export function createCheckout(bug?: Bug) {
     },
   })
   return system('checkout', { services: [shopService, partnerService] })
+}
+
+/** The faults that are directed at steps. */
+export const WORKFLOW_FAULTS: readonly FaultKind[] = [
+  'workflow-refusal',
+  'workflow-response-loss',
+  'workflow-crash',
+  'workflow-cancel',
+  'workflow-late-call',
+]
+
+/** Lists the cases that apply to a step, but never happened. */
+export function listGaps({ workflows }: SimulationResult): readonly string[] {
+  return workflows
+    .flatMap(({ steps }) => steps)
+    .flatMap(({ step, cases }) =>
+      cases.filter(({ status }) => status === 'not-covered').map((each) => `${step} ${each.case}`),
+    )
 }
 
 const ORDERS = 4

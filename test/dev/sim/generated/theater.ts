@@ -69,19 +69,14 @@ const ADD_SEATS = 'update shows set seats = seats + $2 where name = $1'
 export function createTheater(bug?: Bug) {
   const sponsoring = workflow(theater, database, {
     name: 'sponsoring',
-    state: Seats.extend({ id: z.string() }),
+    input: Seats.extend({ id: z.string() }),
     id: ({ id }) => id,
-    steps: (steps) =>
-      steps
-        .local(
-          'hold',
-          async ({ tx, state }) => void (await tx.query(ADD_SEATS, [state.show, -1])),
-          {
-            compensate: async ({ tx, state }) =>
-              void (await tx.query(ADD_SEATS, [state.show, bug === 'kept-seats' ? 0 : 1])),
-          },
-        )
-        .pivot('charge', toBank.charge, { input: ({ state }) => ({ cents: state.seats * 100 }) }),
+    async run(w, { show, seats }) {
+      await w.transaction('hold', async ({ tx }) => void (await tx.query(ADD_SEATS, [show, -1])), {
+        compensate: ({ tx }) => tx.query(ADD_SEATS, [show, bug === 'kept-seats' ? 0 : 1]),
+      })
+      await w.call('charge', toBank.charge, { cents: seats * 100 }, { pivot: true })
+    },
   })
   const own = service(theater, database, {
     uses: [toBank],

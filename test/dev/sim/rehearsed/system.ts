@@ -47,10 +47,10 @@ async function run(tx: SqlExecutor, { owner, text }: z.infer<typeof Work>): Prom
 
 const later = workflow(notes, database, {
   name: 'later',
-  state: Work,
+  input: Work,
   id: ({ owner }) => owner,
-  shardBy: ({ state }) => state.owner,
-  steps: (steps) => steps.localPivot('run', async ({ tx, state }) => void (await run(tx, state))),
+  shardBy: ({ input }) => input.owner,
+  run: (w, work) => w.transaction('run', async ({ tx }) => void (await run(tx, work))),
 })
 
 const byOwner = ({ input }: { input: { owner: string } }): string => input.owner

@@ -10,6 +10,7 @@ import {
   edge,
   event,
   query,
+  on,
   workflow,
   scatterGather,
   service,
@@ -65,31 +66,33 @@ const reviews = edge(audit, { only: ['review', 'withdraw'], deadline: '2s' })
 
 const hold = workflow(bank, database, {
   name: 'hold',
-  state: Request,
+  input: Request,
   id: ({ id }) => id,
-  shardBy: ({ state }) => state.account,
+  shardBy: ({ input }) => input.account,
   retry: { maxDelay: '2s' },
-  steps: (steps) =>
-    steps
-      .local(
-        'take',
-        async ({ tx, id, state, emit }) =>
-          emit.posted(await post(tx, state.account, `take ${id}`, -1)),
-        {
-          compensate: async ({ tx, id, state, emit }) =>
-            emit.posted(await post(tx, state.account, `return ${id}`, 1)),
-        },
-      )
-      .call('review', reviews.review, { input: ({ state }) => state, compensate: reviews.withdraw })
-      .sleep('cool', '300ms')
-      .waitFor('approval', audit.approved, {
-        id: ({ id }) => id,
-        shardBy: ({ event: approval }) => approval.account,
-        timeout: '1h',
-      })
-      .localPivot('settle', async ({ tx, id, state, emit }) =>
-        emit.posted(await post(tx, state.account, `settle ${id}`, 1)),
-      ),
+  events: {
+    approved: on(audit.approved, ({ id }) => id, {
+      shardBy: ({ event: approval }) => approval.account,
+    }),
+  },
+  async run(w, request) {
+    const { id, account } = request
+    await w.transaction(
+      'take',
+      async ({ tx, emit }) => emit.posted(await post(tx, account, `take ${id}`, -1)),
+      {
+        compensate: async ({ tx, emit }) => emit.posted(await post(tx, account, `return ${id}`, 1)),
+      },
+    )
+    await w.call('review', reviews.review, request, { compensate: reviews.withdraw })
+    await w.sleep('cool', '300ms')
+    if (!(await w.wait('approval', 'approved', { timeout: '1h' }))) w.abort('unapproved')
+    await w.transaction(
+      'settle',
+      async ({ tx, emit }) => emit.posted(await post(tx, account, `settle ${id}`, 1)),
+      { pivot: true },
+    )
+  },
 })
 
 const byAccount = ({ input }: { input: { account: string } }): string => input.account
@@ -217,14 +220,21 @@ export function bankScenario(size: { accounts: number; deposits: number }): Scen
         sql: read,
       }) => {
         const rows = await read('bank')`
-          select id, status, cancel_reason is not null as is_canceled,
+          select run_id as id, status, checkpoint->'failure' is null as is_successful, cancel_reason is not null as is_canceled,
             (select string_agg(split_part(what, ' ', 1), ' ' order by version)
-             from entries where what ~ ('^(take|return|settle) ' || id || '$')) as steps
-          from hf.workflow where name = 'hold'`
+             from entries where what ~ ('^(take|return|settle) ' || run_id || '$')) as steps
+          from hf.job where name = 'workflow:hold'`
         assert.deepEqual(rows.map(({ id }) => String(id)).toSorted(), expected.holds.toSorted())
-        for (const { status, steps, is_canceled: isCanceled } of rows)
-          if (status === 'completed') assert.equal(steps, 'take settle')
-          else assert.ok(isCanceled && (steps ?? 'take return') === 'take return', String(status))
+        for (const {
+          status,
+          steps,
+          is_successful: isSuccessful,
+          is_canceled: isCanceled,
+        } of rows) {
+          assert.equal(status, 'completed')
+          if (isSuccessful) assert.equal(steps, 'take settle')
+          else assert.ok(isCanceled && (steps ?? 'take return') === 'take return', String(steps))
+        }
       },
       'every event has arrived': async ({ sql: read }) =>
         assert.deepEqual(

@@ -1,9 +1,10 @@
 /**
  * Vitest runs this file, from `../vitest.test.ts`.
  */
-import { override } from 'holdfast'
+import { override, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { byId, database, shop, startShop } from '../../../features/workflows/cases/kit.ts'
 import { bankStub } from '../bank-stub.ts'
 import { lodging, greeting, hotel } from '../system.ts'
 
@@ -37,4 +38,20 @@ test('mocks and fake timers do not disturb the system', async () => {
 
 test('a failing handler throws its own error', async () => {
   await expect(ada.fail({ how: 'throw' })).rejects.toThrow(RangeError)
+})
+
+test("a workflow's function may log, although this console reads the clock", async () => {
+  const chatty = workflow(shop, database, {
+    ...byId,
+    name: 'chatty',
+    async run(w) {
+      console.log('before the step')
+      return w.step('answer', () => 42)
+    },
+  })
+  await using other = await startShop({ workflows: [chatty] })
+  await other.handle((workflows) => workflows.start(chatty, { id: 'a' }))
+  await other.settle()
+
+  expect((await other.handle((workflows) => workflows.get(chatty, 'a')))?.result).toBe(42)
 })

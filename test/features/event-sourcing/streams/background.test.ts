@@ -35,9 +35,9 @@ async function note(streams: StreamWriter, by: string, id: string): Promise<void
 
 const job = workflow(jobs, database, {
   name: 'job',
-  state: Job,
+  input: Job,
   id: ({ id }) => id,
-  steps: (steps) => steps.local('note', ({ streams, id }) => note(streams, 'workflow', id)),
+  run: (w, { id }) => w.transaction('note', ({ streams }) => note(streams, 'workflow', id)),
 })
 
 const jobsService = service(jobs, database, {
@@ -78,7 +78,7 @@ test('background work appends once for each event, workflow and slot', async () 
           from hf.stream_event group by 1 order by 1`
         assert.deepEqual(
           rows.map((row) => row['by']),
-          ['workflow', 'schedule', 'subscription'],
+          ['schedule', 'subscription', 'workflow'],
         )
         for (const { by, events, different } of rows)
           assert.deepEqual([events, different], by === 'schedule' ? [events, events] : [4, 4])

@@ -74,8 +74,7 @@ test('the target takes over the subscriptions and settings that it has missed', 
     'a',
     `insert into hf.subscription values ('wallets>early', 'wallets.deposited');
      insert into hf.idempotency_scope values ('wallets.removed', 'caller');
-     insert into hf.workflow_control values ('bonus', true, 3)
-       on conflict (name) do update set is_paused = true, max_concurrency = 3`,
+     insert into hf.workflow_release values ('earlier', '{bonus}')`,
   )
   const late = `insert into hf.subscription values ('wallets>late', 'wallets.deposited')`
   const { id } = await rig.start(REQUEST)
@@ -96,8 +95,8 @@ test('the target takes over the subscriptions and settings that it has missed', 
     ),
     ['wallets>early', 'wallets>late'],
   )
-  for (const table of ['idempotency_scope', 'workflow_control']) {
-    const select = `select each::text from hf.${table} as each order by 1`
+  for (const rows of ['* from hf.idempotency_scope', 'hash, workflows from hf.workflow_release']) {
+    const select = `select each::text from (select ${rows}) as each order by 1`
     assert.deepEqual(await rig.column('b', select), await rig.column('a', select))
   }
 })

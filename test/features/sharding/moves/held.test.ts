@@ -69,22 +69,27 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await rig.assertIntact()
   })
 
-  test(`${engine.name}: idempotency records and workflows from before sharding follow their key`, async () => {
+  test(`${engine.name}: idempotency records and runs from before sharding follow their key`, async () => {
     await using rig = await open(engine)
     const owner = rig.ownerIn(1)
     const request = await rig.deposit(owner)
     await rig.call('scheduleBonus', { owner })
-    await rig.script('a', 'update hf.inbox set bucket = -1; update hf.workflow set bucket = -1')
     await rig.script(
       'a',
-      `insert into hf.workflow_step select name, id, 0, '{}', null, -1 from hf.workflow`,
+      `update hf.inbox set bucket = -1; update hf.job set bucket = -1;
+       insert into hf.workflow_step select id, 'old', '{}', -1 from hf.job;
+       insert into hf.workflow_event select id, 0, 'old', 1, 'null', now(), -1 from hf.job;
+       insert into hf.workflow_output select id, 0, 'old', 'null', now(), -1 from hf.job;
+       insert into hf.audit (kind, name, item, action, actor, reason, bucket)
+         select 'workflow', 'bonus', run_id, 'retry', 'ada', '', -1 from hf.job`,
     )
 
     await rig.move({ buckets: [1], to: 'b' })
 
     await rig.repeat(request)
-    assert.deepEqual(await rig.column('b', 'select id from hf.workflow'), [owner])
-    assert.deepEqual(await rig.column('b', 'select id from hf.workflow_step'), [owner])
+    const withAllRows = `select run_id from hf.job join hf.workflow_step on run = id
+      join hf.workflow_event using (run) join hf.workflow_output using (run) join hf.audit on item = run_id`
+    assert.deepEqual(await rig.column('b', withAllRows), [owner])
     await rig.assertIntact()
   })
 
@@ -105,7 +110,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     for (const owner of [busy, busy, sleeper]) await rig.deposit(owner)
     for (const operation of ['remind', 'scheduleBonus'])
       await rig.call(operation, { owner: sleeper })
-    const sleeping = `select from hf.workflow where name = 'bonus' and wake_at > now() + interval '30 minutes'`
+    const sleeping = `select from hf.job where wake_at > now() + interval '30 minutes'`
     await eventually(async () => (await rig.column('a', sleeping)).length === 1)
 
     await rig.move({ buckets: [1, 2], to: 'b' })
@@ -120,7 +125,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     assert.equal((await rig.column('b', sleeping)).length, 1)
     await rig.script(
       'b',
-      `update hf.workflow set wake_at = now(), progress = jsonb_set(progress, '{steps,0,dueAtMs}', '0')`,
+      `update hf.job set wake_at = now(), checkpoint = jsonb_set(checkpoint::jsonb, '{entries,0,dueAtMs}', '0')`,
     )
     await eventually(async () => (await rig.call('balance', { owner: sleeper })) === 101)
   })

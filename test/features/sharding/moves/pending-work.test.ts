@@ -9,10 +9,9 @@ import { openOnServers } from './servers.ts'
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const
 
 const TIMERS = `
-  select extract(epoch from wake_at)::text from hf.workflow
-  where name = 'bonus' and owner is null and not is_ready`
+  select extract(epoch from wake_at)::text from hf.job where status = 'scheduled'`
 
-test('a workflow keeps its timer through a cut-over that fails and one that completes', async () => {
+test('a run keeps its timer through a cut-over that fails and one that completes', async () => {
   await using rig = await openOnServers(2)
   await rig.call('scheduleBonus', { owner: rig.ownerIn(1) })
   await eventually(async () => (await rig.column('a', TIMERS)).length === 1)
@@ -26,6 +25,40 @@ test('a workflow keeps its timer through a cut-over that fails and one that comp
 
   await rig.move(REQUEST)
   assert.deepEqual(await rig.column('b', TIMERS), timers)
+})
+
+test('a move is refused if both shards have a run with one ID', async () => {
+  await using rig = await openOnServers(2)
+  await rig.move({ ...REQUEST, buckets: [2] })
+  for (const bucket of [1, 2]) await rig.call('scheduleBonus', { owner: rig.ownerIn(bucket) })
+  const [id] = await rig.column('a', 'select id from hf.job')
+  await rig.column('b', 'update hf.job set id = $1', [id])
+
+  await assert.rejects(rig.start(REQUEST), /rows of hf.job have the same/)
+})
+
+test('U3: a child from before sharding moves only together with its parent', async () => {
+  await using rig = await openOnServers(2)
+  const [parent, child] = [rig.ownerIn(1), rig.ownerIn(2)]
+  for (const owner of [parent, child]) await rig.call('scheduleBonus', { owner })
+  await eventually(async () => (await rig.column('a', TIMERS)).length === 2)
+  const link = `(select jsonb_build_object('name', name, 'tenant', tenant, 'id', id, 'cycle', 0)
+    from hf.job where run_id = '${parent}')`
+  await rig.script(
+    'a',
+    `update hf.job set bucket = -1, parent = case when run_id = '${child}' then ${link} end;
+     insert into hf.job (name, tenant, id, status, parent, bucket)
+       values ('child-job', '', gen_random_uuid(), 'parked', ${link}, -1)`,
+  )
+
+  await assert.rejects(rig.start(REQUEST), /differs from that of its parent 'bonus'/)
+  await rig.column('a', 'delete from hf.job where run_id = $1', [child])
+  await rig.move(REQUEST)
+
+  assert.deepEqual(await rig.column('b', 'select name from hf.job order by 1'), [
+    'child-job',
+    'workflow:bonus',
+  ])
 })
 
 test('E1: events keep their order even if an earlier one was updated last', async () => {

@@ -317,7 +317,6 @@ const LEFTOVERS = `
   union all select pubname::text from pg_publication
   union all select subname::text from pg_subscription
     where subdbid = (select oid from pg_database where datname = current_database())
-  union all select 'workflow' from hf.workflow where name = 'holdfast.move' and expires_at is null
   union all select 'marker' from hf.move_marker
   union all select 'held event' from hf.move_outbox
   union all select 'held waiting event' from hf.move_waiting_event

@@ -67,13 +67,15 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
   })
   const bonus = workflow(wallets, database, {
     name: 'bonus',
-    state: Owner,
+    input: Owner,
     id: ({ owner }) => owner,
-    shardBy: ({ state }) => state.owner,
-    steps: (steps) =>
-      steps.sleep('wait', '1h').local('pay', async ({ tx, state }) => {
-        await tx.query('update wallets set balance = balance + 100 where owner = $1', [state.owner])
-      }),
+    shardBy: ({ input }) => input.owner,
+    async run(w, { owner }) {
+      await w.sleep('wait', '1h')
+      await w.transaction('pay', ({ tx }) =>
+        tx.defer('update wallets set balance = balance + 100 where owner = $1', [owner]),
+      )
+    },
   })
   const walletService = service(wallets, database, {
     workflows: [bonus],

@@ -13,6 +13,7 @@ import {
   projection,
   query,
   recordsQuery,
+  on,
   workflow,
   selectRecords,
   service,
@@ -37,7 +38,7 @@ const database = sharded(plain, { tables: { entry: 'customer' } })
 const handlers = { put: () => {}, get: () => null }
 const byKey = ({ input }: { readonly input: { readonly key: string } }): string => input.key
 const shardBy = { put: byKey, get: byKey }
-const base = { name: 's', state: Key, id: () => 'id' }
+const base = { name: 's', input: Key, id: () => 'id', run: async () => {} }
 
 describe('the declaration of a sharded service', () => {
   test('needs a shard key for each operation', () => {
@@ -106,24 +107,16 @@ describe('the declaration of a sharded service', () => {
 
   test('needs a shard key for each workflow, and for each event that it waits for', () => {
     // @ts-expect-error -- shardBy is missing.
-    const withoutKey = workflow(api, database, {
-      ...base,
-      steps: (steps) => steps.sleep('rest', '1s'),
-    })
-    const wait = { id: () => 'id', timeout: '1s' } as const
-    const waiting = workflow(api, database, {
-      ...base,
-      shardBy: ({ state }) => state.key,
-      // @ts-expect-error -- shardBy is missing.
-      steps: (steps) => steps.waitFor('done', api.done, wait),
-    })
+    const withoutKey = workflow(api, database, base)
+    const events = { done: on(api.done, () => 'id') }
+    const waiting = workflow(api, database, { ...base, shardBy: byKey, events })
     assert.throws(
       () => service(api, database, { handlers, shardBy, workflows: [withoutKey] }),
       /workflow 's' needs shardBy/,
     )
     assert.throws(
       () => service(api, database, { handlers, shardBy, workflows: [waiting] }),
-      /waits for 'api.done' needs shardBy/,
+      /on\(api.done\) needs shardBy/,
     )
   })
 

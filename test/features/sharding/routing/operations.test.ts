@@ -178,22 +178,20 @@ describe('shards that were restored to different times', () => {
     const read = async (text: string) => (await rig.database('a').query(text)).rows
     const has = async (text: string) => (await read(`select from ${text}`)).length > 0
     await (await rig.start()).call(carts.checkout, { customer, note: 'order' })
-    await waitUntil('the workflow waits', () =>
-      has(`hf.workflow where wake_at > now() + interval '30 min'`),
-    )
+    await waitUntil('the run waits', () => has(`hf.job where wake_at > now() + interval '30 min'`))
     await waitUntil('a is checked', () => has('hf.shard_identity where checked_server is not null'))
     await rig.move(0, 'a', 'b')
-    const before = await read('select token, bucket from hf.workflow')
+    const before = await read('select commits, owner, bucket from hf.job')
 
-    // The workflow has no bucket yet, as in a backup from before the service's first move.
+    // The run has no bucket yet, as in a backup from before the service's first move.
     await script(
       rig,
       'a',
-      `${REWIND_SOURCE}; update hf.workflow set wake_at = now(), bucket = -1;
+      `${REWIND_SOURCE}; update hf.job set wake_at = now(), bucket = -1;
        update hf.shard_identity set checked_server = 'another'`,
     )
 
     await waitUntil('the copy is closed', () => has(`hf.shard_bucket where state = 'moved'`))
-    assert.deepEqual(await read('select token, bucket from hf.workflow'), before)
+    assert.deepEqual(await read('select commits, owner, bucket from hf.job'), before)
   })
 })

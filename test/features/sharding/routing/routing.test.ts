@@ -122,22 +122,22 @@ describe('a sharded service', () => {
     const readOld = async (): Promise<unknown> =>
       (
         await source.query(
-          'select (select json_agg(s) from hf.workflow s) as workflows, (select count(*) from hf.outbox where bucket = 0)',
+          'select (select json_agg(s) from hf.job s) as runs, (select count(*) from hf.outbox where bucket = 0)',
         )
       ).rows
     await waitUntil(
-      'the workflow waits',
+      'the run waits',
       async () =>
-        (await source.query('select from hf.workflow where owner is null')).rowCount === 1,
+        (await source.query("select from hf.job where status = 'scheduled'")).rowCount === 1,
     )
 
     await rig.move(0, 'a', 'b')
-    await source.query(`update hf.workflow set wake_at = now(), is_ready = true`)
+    await source.query(`update hf.job set wake_at = now(), status = 'ready'`)
     await source.query(`update hf.outbox set due_at = now()`)
     const old = await readOld()
     assert.equal(await call(carts.recall, { customer: onA, note: 'canceled' }), 1)
     await rig.database('b').query(`update hf.outbox set due_at = now()`)
-    // These make the relay and the workflow worker of the old owner look at their tables.
+    // These make the relay and the job worker of the old owner look at their tables.
     await call(carts.checkout, { customer: customerIn(2), note: 'later' })
     await call(carts.announce, { customer: customerIn(2), note: 'later' })
     await call(carts.pay, { customer: onA, note: 'order' })
@@ -149,7 +149,7 @@ describe('a sharded service', () => {
       listed.map(({ id, status }) => `${id} ${status}`),
       ['later running', 'order completed'],
     )
-    await source.query(`delete from hf.workflow where id = 'later'`)
+    await source.query(`delete from hf.job where run_id = 'later'`)
     assert.deepEqual(await readOld(), old)
   })
 
@@ -226,6 +226,33 @@ describe('a sharded service', () => {
     assert.equal(await call(carts.recall, { customer: onB, note: 'pending' }), 1)
     await rig.waitForNotes('b', onB, ['kept', 'removed undone', 'reserved', 'shipped', 'undone'])
     await assert.rejects(rig.start({ a: 'a' }, unsharded), /is not declared as sharded/)
+  })
+
+  test('U1: events that arrived before the service was sharded follow their run, whenever it starts', async () => {
+    await using rig = await Rig.create()
+    const { sharding: _sharding, ...db } = cartsService.db
+    const before = await rig.start({ a: 'a' }, { ...cartsService, db })
+    const source = rig.database('a')
+    for (const note of ['early', 'late']) await before.call(carts.pay, { customer: onB, note })
+    await waitUntil(
+      'the events are kept',
+      async () => (await source.query('table hf.workflow_event')).rowCount === 2,
+    )
+    await before.drain()
+
+    const { call } = await rig.start()
+    await source.query(`update hf.workflow_event set type = 'sent-' || type`)
+    await assert.rejects(rig.move(1, 'a', 'b'), { fix: /It has events but has not started/ })
+    await call(carts.checkout, { customer: onB, note: 'early' })
+    await rig.waitForNotes('a', onB, ['reserved'])
+    await source.query(`update hf.workflow_event set type = 'paid'`)
+    await rig.move(1, 'a', 'b')
+    await call(carts.checkout, { customer: onB, note: 'late' })
+    await call(carts.pay, { customer: onB, note: 'early' })
+
+    await rig.waitForNotes('b', onB, ['reserved', 'reserved', 'shipped', 'shipped'])
+    const left = await source.query('select from hf.workflow_event where bucket < 0')
+    assert.equal(left.rowCount, 0)
   })
 
   test('work with a shard key can read the unsharded tables, but not write to them', async () => {

@@ -1,8 +1,8 @@
 /**
- * The process that `workflow-crash-loop-never-counted.test.ts` restarts. It starts seven workflows, and is
- * killed whenever it plans the one with the ID `poison`.
+ * The process that `workflow-crash-loop-never-counted.test.ts` restarts. It starts seven runs, and is
+ * killed whenever it runs the step of the one with the ID `poison`.
  */
-import { httpNetwork, nodeWorld, startWorkflow } from 'holdfast/node'
+import { httpNetwork, nodeWorld, workflowsIn } from 'holdfast/node'
 import { workflow, service, system } from 'holdfast'
 import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
@@ -13,10 +13,8 @@ const [url = ''] = process.argv.slice(2)
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) =>
-    steps.local('work', () => {}, {
-      if: ({ id }) => id !== 'poison' || process.kill(process.pid, 'SIGKILL'),
-    }),
+  run: (w, { id }) =>
+    w.transaction('work', () => id !== 'poison' || process.kill(process.pid, 'SIGKILL')),
 })
 const instance = service(trips, database, { workflows: [declared], handlers: { run: () => {} } })
 const world = nodeWorld(httpNetwork())
@@ -24,7 +22,7 @@ const connections = connectPostgres({ url })
 
 await openDatabase(connections, world).transaction({ timeoutMs: 50_000 }, async (tx) => {
   for (const id of ['a', 'b', 'c', 'poison', 'x', 'y', 'z'])
-    await startWorkflow(tx, declared, { id })
+    await workflowsIn(tx).start(declared, { id })
 })
 await assembleHost({
   service: instance,

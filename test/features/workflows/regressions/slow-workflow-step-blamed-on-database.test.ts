@@ -1,5 +1,5 @@
 /**
- * The time limit of a local step was reported as a database timeout.
+ * The time limit of a transaction was reported as a database timeout.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 const declared = workflow(trips, database, {
   ...defaults,
   retry: { maxAttempts: 1 },
-  steps: (steps) => steps.local('slow', () => new Promise<void>(() => {}), { timeout: '50ms' }),
+  run: (w) => w.transaction('slow', () => new Promise<void>(() => {}), { timeout: '50ms' }),
 })
 
 test('the error names the limit', async () => {

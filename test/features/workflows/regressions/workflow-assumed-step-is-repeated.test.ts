@@ -3,31 +3,24 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
-import { PlannedWorkflow } from '../planner-rig.ts'
-import { database, defaults, rooms, trips } from '../rig.ts'
+import { begin } from '../planner-rig.ts'
+import { rooms } from '../rig.ts'
 
-const declared = workflow(trips, database, {
-  ...defaults,
-  steps: (steps) =>
-    steps.call('c', rooms.charge, {
-      input: () => ({ item: 'a' }),
-      compensate: { call: rooms.refund, input: () => ({ item: 'a' }) },
-    }),
-})
-
-test('its compensation asks for an operator', async () => {
-  const run = new PlannedWorkflow(declared)
-  run.progress.steps.push({
-    path: 'c',
-    name: 'c',
-    status: 'done',
-    startedAtMs: 0,
-    mayHaveEffect: true,
-    assumedOutcome: 'succeeded',
-  })
+test('a compensation that lacks the result of its call parks the run', async () => {
+  const run = await begin((w) =>
+    w.call(
+      'c',
+      rooms.charge,
+      { item: 'a' },
+      {
+        compensate: { call: rooms.refund, input: ({ output }) => ({ item: output.receipt }) },
+      },
+    ),
+  )
+  for (const entry of run.journal.entries)
+    run.journal.set(entry, { output: '', mayHaveEffect: true, assumed: 'succeeded' })
   run.cancelReason = 'canceled'
 
   assert.deepEqual(await run.claim(), [])
-  assert.match(run.stuckReason, /needs an operator/)
+  assert.match(run.parkedReason, /Step 'c': .*receipt/)
 })

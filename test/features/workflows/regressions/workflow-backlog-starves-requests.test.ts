@@ -1,5 +1,5 @@
 /**
- * A backlog of workflows took every connection, so requests timed out and /readyz failed.
+ * A backlog of runs took every connection, so requests timed out and /readyz failed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,12 +18,12 @@ test('slow steps leave connections for requests, /readyz and other workflows', a
   }
   const slow = workflow(trips, database, {
     ...defaults,
-    steps: (steps) => steps.local('hold', hold, { timeout: '50s' }),
+    run: (w) => w.transaction('hold', hold, { timeout: '50s' }),
   })
   const quick = workflow(trips, database, {
     ...defaults,
     name: 'quick',
-    steps: (steps) => steps.local('pass', () => {}),
+    run: (w) => w.transaction('pass', () => {}),
   })
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
   const pool = connectPostgres({ url: rig.url ?? '', poolSize: 10 })

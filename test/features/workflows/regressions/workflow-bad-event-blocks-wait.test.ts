@@ -1,37 +1,36 @@
 /**
- * An event that `save` could not store blocked its wait.
+ * An event that could not be read blocked its wait (P8 in `planner.ts`).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
-import { HOUR_MS, PlannedWorkflow } from '../planner-rig.ts'
-import { database, defaults, hotel, trips } from '../rig.ts'
+import { begin, HOUR_MS, type PlannedRun } from '../planner-rig.ts'
 
-const declared = workflow(trips, database, {
-  ...defaults,
-  steps: (steps) =>
-    steps.waitFor('w', hotel.approved, {
-      id: (e) => e.tripId,
+/** The schema rejects the first event, and `match` throws for the second. */
+async function beginWithBadEvents(): Promise<PlannedRun> {
+  const run = await begin(async (w) => {
+    const event = await w.wait('w', 'approved', {
       timeout: '1h',
-      save: ({ event }) => ({ n: Number(event.by) }),
-    }),
-})
+      match: ({ payload }) => BigInt(payload.by) > 0,
+    })
+    return event?.payload.by ?? 'timed out'
+  })
+  run.receive('approved', null)
+  run.receive('approved', 'bad')
+  await run.claim()
+  return run
+}
 
 test('a later event ends the wait', async () => {
-  const run = new PlannedWorkflow(declared)
-  run.signal('approved', 'bad')
-  await run.claim()
-  run.signal('approved', '7')
+  const run = await beginWithBadEvents()
+  run.receive('approved', '7')
   await run.claim()
 
-  assert.deepEqual([run.plan.isFinished, run.progress.state], [true, { id: 't1', n: 7 }])
+  assert.equal(run.result, '7')
 })
 
 test('the wait still times out', async () => {
-  const run = new PlannedWorkflow(declared)
-  run.signal('approved', 'bad')
-  await run.claim()
+  const run = await beginWithBadEvents()
   await run.claim(HOUR_MS)
 
-  assert.deepEqual([run.plan.isFinished, run.progress.failure?.reason], [true, 'timeout'])
+  assert.equal(run.result, 'timed out')
 })

@@ -1,5 +1,5 @@
 /**
- * A workflow that killed its process was never reported, and stopped the workflows that were claimed with it.
+ * A run that killed its process was never reported, and stopped the runs that were claimed with it.
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
@@ -10,32 +10,33 @@ import { database, defaults, eventually, WorkflowRig, trips } from '../rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) => steps.sleep('s', '1h'),
+  run: (w) => w.sleep('s', '1h'),
 })
 
-test('a workflow is parked after its sixth crash, and can be canceled', async () => {
+test('a run is parked after its sixth crash, and can be canceled', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   await rig.start(declared, { id: 't1' })
   await rig.untilWaiting('t1', 's')
-  await rig.trips.query(`update hf.workflow set crashes = 5, owner = 'dead/1', wake_at = now()`)
+  await rig.trips.query(
+    `update hf.job set status = 'running', crashes = 5, owner = 'dead/1', wake_at = now()`,
+  )
   const { stuckReason } = await rig.until(declared, 't1', (found) => !!found.stuckReason)
-  assert.match(stuckReason ?? '', /6 times .* needs an operator/)
+  assert.match(stuckReason ?? '', /6 times/)
   await rig.cancel(declared, 't1')
 
   assert.equal((await rig.until(declared, 't1')).status, 'compensated')
 })
 
-test('a workflow that kills its process is parked, and those that were claimed with it complete', async (t) => {
+test('a run that kills its process is parked, and those that were claimed with it complete', async (t) => {
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
   const read = async (): Promise<string[]> => {
     const { rows } = await rig.trips.query<{ line: string }>(
-      `select id || ' ' || coalesce(substring(stuck_reason from 'needs an operator'), status) as line
-       from hf.workflow order by id`,
+      `select run_id || ' ' || status as line from hf.job order by run_id`,
     )
     return rows.map(({ line }) => line)
   }
   const isSettled = async (): Promise<boolean> =>
-    (await read()).filter((line) => !line.endsWith('running')).length === 7
+    (await read()).filter((line) => /(completed|parked)$/.test(line)).length === 7
 
   let crashes = 0
   for (; crashes < 8; crashes += 1) {
@@ -45,9 +46,11 @@ test('a workflow that kills its process is parked, and those that were claimed w
     t.after(() => child.kill('SIGKILL'))
     await eventually(async () => child.signalCode !== null || isSettled())
     if (child.signalCode === null) break
-    await rig.expireClaims()
+    // A new worker waits some seconds before it takes a lease over, so only the last crash is left to its poll.
+    if (crashes < 5) await rig.expireClaims()
+    else await rig.trips.query('update hf.job set wake_at = now() where owner is not null')
   }
 
   const others = (await read()).filter((line) => !line.endsWith('completed'))
-  assert.deepEqual([crashes, others], [6, ['poison needs an operator']])
+  assert.deepEqual([crashes, others], [6, ['poison parked']])
 })

@@ -1,23 +1,25 @@
 /**
- * Each event rolled back the local step that was running.
+ * Each event rolled back the transaction that was running.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow, sql } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { database, defaults, eventually, Gate, hotel, log, WorkflowRig, trips } from '../rig.ts'
+import { database, decisions, defaults, eventually, Gate, log, WorkflowRig, trips } from '../rig.ts'
 
 const gate = new Gate()
+let attempts = 0
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) =>
-    steps
-      .local('l', () => gate.pass(), { timeout: '60s' })
-      .waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+  events: decisions,
+  async run(w) {
+    await w.transaction('l', () => gate.pass().then(() => (attempts += 1)), { timeout: '60s' })
+    await w.wait('w', 'approved', { timeout: '1h' })
+  },
 })
 
-test('an event during a local step does not repeat it', async () => {
+test('an event during a transaction does not repeat it', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   using _ = gate
   await rig.start(declared, { id: 't1' })
@@ -26,40 +28,43 @@ test('an event during a local step does not repeat it', async () => {
   gate.open()
 
   assert.equal((await rig.until(declared, 't1')).status, 'completed')
-  assert.equal(rig.count('step-started'), 1)
+  assert.equal(attempts, 1)
 })
 
-test('under serializable isolation, the repetition of the step makes further events wait', async () => {
+test('under serializable isolation, an event waits for the transaction', async () => {
   const db = sql({ migrations: new URL('./', import.meta.url), isolation: 'serializable' })
-  const deliveries: Promise<number>[] = []
-  const gates: Gate[] = []
-  const repeated = workflow(trips, db, {
+  const own = new Gate()
+  let runs = 0
+  const serial = workflow(trips, db, {
     ...defaults,
-    steps: (steps) =>
-      steps
-        .local(
-          'l',
-          async ({ tx }) => {
-            await log(tx, 'l')
-            const own = new Gate()
-            if (gates.push(own) <= 2) await own.pass()
-          },
-          { timeout: '60s' },
-        )
-        .waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+    events: decisions,
+    async run(w) {
+      await w.transaction(
+        'l',
+        async ({ tx }) => {
+          runs += 1
+          await log(tx, 'l')
+          await own.pass()
+        },
+        { timeout: '60s' },
+      )
+      await w.wait('w', 'approved', { timeout: '1h' })
+    },
   })
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
-  const instance = await rig.addInstance([repeated], { db })
-  await rig.start(repeated, { id: 't1' }, instance)
+  using _ = own
+  const instance = await rig.addInstance([serial], { db })
+  await rig.start(serial, { id: 't1' }, instance)
+  await own.reached
   const waiters = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
 
-  for (const attempt of [0, 1]) {
-    using _ = await eventually(() => gates[attempt])
-    let isDelivered = false
-    deliveries.push(rig.deliver('approved', 't1', instance).finally(() => (isDelivered = true)))
-    await eventually(async () => isDelivered || (await rig.trips.query(waiters)).rowCount > 0)
-  }
-  await Promise.all([rig.until(repeated, 't1'), ...deliveries])
+  let isDelivered = false
+  const delivery = rig.deliver('approved', 't1', instance).finally(() => (isDelivered = true))
+  await eventually(async () => isDelivered || (await rig.trips.query(waiters)).rowCount > 0)
+  own.open()
+  // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.
+  if ((await delivery) !== 204) await rig.deliver('approved', 't1', instance)
+  await rig.until(serial, 't1')
 
-  assert.deepEqual([gates.length, await rig.lines('trips')], [2, ['l']])
+  assert.deepEqual([runs, await rig.lines('trips')], [1, ['l']])
 })

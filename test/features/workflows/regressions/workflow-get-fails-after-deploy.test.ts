@@ -1,5 +1,5 @@
 /**
- * `get` threw for a finished workflow whose state no longer fit.
+ * `get` threw for a finished run whose input no longer fit.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,15 +10,17 @@ import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) => steps.local('l', () => {}),
+  run: async () => 'done',
 })
 
-test('the status stays readable', async () => {
+test('the status and the result stay readable', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   await rig.start(declared, { id: 't1' })
   await rig.until(declared, 't1')
-  const found = await rig.until({ ...declared, state: z.object({ currency: z.string() }) }, 't1')
+  const found = await rig.until(
+    { ...declared, job: { ...declared.job, input: z.object({ currency: z.string() }) } },
+    't1',
+  )
 
-  assert.equal(found.status, 'completed')
-  assert.throws(() => found.state, { code: 'HF_WORKFLOW_INVALID' })
+  assert.deepEqual([found.status, found.result], ['completed', 'done'])
 })

@@ -3,41 +3,43 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { getWorkflow } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import { workflowsIn } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { database, defaults, hotel, WorkflowRig, trips } from '../rig.ts'
+import { database, decisions, defaults, WorkflowRig, trips } from '../rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) => steps.waitFor('w', hotel.approved, { id: (e) => e.tripId, timeout: '1h' }),
+  events: decisions,
+  run: (w, { note }) => w.wait('w', 'approved', { timeout: '1h' }).then(() => note),
 })
 
-/** Completes the workflow `t1`, and ends its retention before any purge. */
+/** Completes the run `t1`, and ends its retention before any purge. */
 async function expire(rig: WorkflowRig): Promise<void> {
   await rig.start(declared, { id: 't1', note: 'first' })
   await rig.deliver('approved', 't1')
   await rig.until(declared, 't1')
-  await rig.trips.query('update hf.workflow set expires_at = now()')
+  await rig.trips.query('update hf.job set expires_at = now()')
 }
 
 test('an ID is unknown and starts again when its retention ends', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   await expire(rig)
-  const found = [await getWorkflow(rig.trips, declared, 't1'), await rig.cancel(declared, 't1')]
+  const found = [await workflowsIn(rig.trips).get(declared, 't1'), await rig.cancel(declared, 't1')]
 
   await rig.insert(declared, { id: 't1', note: 'second' })
 
   assert.deepEqual(found, [undefined, 'not-found'])
-  assert.equal((await getWorkflow(rig.trips, declared, 't1'))?.state.note, 'second')
+  await rig.deliver('approved', 't1')
+  assert.equal((await rig.until(declared, 't1')).result, 'second')
 })
 
-test('an event after the retention is kept for the next workflow with that ID', async () => {
+test('an event after the retention is kept for the next run with that ID', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   await expire(rig)
 
   await rig.deliver('approved', 't1')
   await rig.start(declared, { id: 't1', note: 'second' })
 
-  assert.equal((await rig.until(declared, 't1')).state.note, 'second')
+  assert.equal((await rig.until(declared, 't1')).result, 'second')
 })

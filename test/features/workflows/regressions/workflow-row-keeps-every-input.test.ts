@@ -1,26 +1,23 @@
 /**
- * A workflow kept the record and the input of every step in its row, and rewrote them all after each step.
+ * A run kept the entry and the input of every step in its row, and rewrote them all after each step.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { abandonWorkflow } from '../../../../packages/holdfast/src/features/workflows/admin.ts'
-import { showWorkflow } from '../../../../packages/holdfast/src/features/workflows/index.ts'
-import { purgeExpired } from '../../../../packages/holdfast/src/features/workflows/retention.ts'
+import { abandonRun } from '../../../../packages/holdfast/src/features/workflows/admin.ts'
 import { type Workflow, workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { engines } from '../../../support/databases.ts'
-import { database, defaults, hotel, log, rooms, WorkflowRig, trips } from '../rig.ts'
+import { database, decisions, defaults, log, rooms, undoable, WorkflowRig, trips } from '../rig.ts'
 
 const INPUT_BYTES = 5_000
-const wait = { id: ({ tripId }: { readonly tripId: string }) => tripId, timeout: '1h' } as const
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 const large = (label: unknown) => ({ item: `${String(label)} `.padEnd(INPUT_BYTES, 'x') })
 
-/** Records the size of every version of the workflow's row, and of every archived step. */
+/** Records the size of every version of the run's row, and of every archived step. */
 const MEASURE = `
   create table written (bytes int);
   create function measure() returns trigger language plpgsql as $$
   begin insert into written values (length(to_jsonb(new)::text)); return null; end $$;
-  create trigger measure after insert or update on hf.workflow for each row execute function measure();
+  create trigger measure after insert or update on hf.job for each row execute function measure();
   create trigger measure after insert or update on hf.workflow_step for each row execute function measure()`
 
 async function assertLargestWrite(rig: WorkflowRig, bytesMax: number): Promise<void> {
@@ -38,47 +35,37 @@ async function start(rig: WorkflowRig, trip: Workflow<{ id: string }>): Promise<
   await rig.start(trip, { id: 't1' })
 }
 
-async function countArchived(rig: WorkflowRig, condition = 'true'): Promise<number> {
-  return (await rig.trips.query(`select 1 from hf.workflow_step where ${condition}`)).rowCount
-}
-
-/** Declares a release with a long loop. `off` is a step that is skipped. */
+/** Declares a release with a long loop, whose steps before the wait have these names. */
 function release(names: readonly string[]) {
   return workflow(trips, database, {
     ...defaults,
-    steps: (steps) => {
-      for (const name of names) {
-        if (name === 'wait') steps.waitFor(name, hotel.approved, wait)
-        else if (name === 'loop')
-          steps.each(name, { items: () => range(30), max: 30 }, (loop) =>
-            loop.local('turn', () => {}),
-          )
-        else
-          steps.local(name, ({ tx }) => log(tx, name), {
-            if: () => name !== 'off' || names[0] !== 'off',
-          })
-      }
+    events: decisions,
+    async run(w) {
+      for (const name of [...names, ...range(60).map((n) => `turn:${n}`)])
+        await w.transaction(name, () => {})
+      await w.wait('wait', 'approved', { timeout: '1h' })
     },
   })
 }
 
 for (const engine of engines) {
   describe(engine.name, () => {
-    test('inputs that a compensation needs are written once, and come back in reverse order', async () => {
+    test('inputs that a compensation needs leave the row, and come back in reverse order', async () => {
       const trip = workflow(trips, database, {
         ...defaults,
-        steps: (steps) => {
+        async run(w) {
           for (const n of range(8)) {
-            steps.call(`reserve-${n}`, rooms.reserve, {
-              input: () => large(n),
-              compensate: rooms.release,
-            })
-            steps.call(`charge-${n}`, rooms.charge, {
-              input: () => large(n),
-              compensate: { call: rooms.refund, input: () => large(n) },
-            })
+            await w.call(`reserve:${n}`, rooms.reserve, large(n), undoable)
+            await w.call(
+              `charge:${n}`,
+              rooms.charge,
+              { item: 'a' },
+              {
+                compensate: { call: rooms.refund, input: () => large(n) },
+              },
+            )
           }
-          steps.local('give-up', ({ abort }) => abort('no'))
+          w.abort('no')
         },
       })
       await using rig = await WorkflowRig.open(engine, trip)
@@ -91,55 +78,28 @@ for (const engine of engines) {
       ])
       assert.deepEqual((await rig.lines('hotel')).slice(16), undone.toReversed())
       await assertLargestWrite(rig, 2 * INPUT_BYTES + 3_000)
-      assert.equal(await countArchived(rig, 'inputs is not null'), 0)
-    })
-
-    test('inputs are not kept after the pivot, and the history is complete until the workflow is deleted', async () => {
-      const trip = workflow(trips, database, {
-        ...defaults,
-        steps: (steps) =>
-          steps
-            .localPivot('begin', () => {})
-            .each('turns', { items: () => range(12), max: 12 }, (turn) =>
-              turn.call('think', rooms.confirm, { input: ({ item }) => large(item) }),
-            ),
-      })
-      await using rig = await WorkflowRig.open(engine, trip)
-      await start(rig, trip)
-      await rig.until(trip, 't1')
-
-      await assertLargestWrite(rig, INPUT_BYTES + 3_000)
-      assert.equal(await countArchived(rig, 'inputs is not null'), 0)
-      const { progress } = await showWorkflow(rig.trips, 'trip', 't1')
-      assert.deepEqual(
-        progress?.steps.map(({ path, status }) => `${path} ${status}`),
-        ['begin', 'turns', ...range(12).map((n) => `think[${n}]`)].map((path) => `${path} done`),
+      const { entries } = await rig.show('t1')
+      assert.equal(
+        entries.filter(({ compensatedAtMs }) => compensatedAtMs !== undefined).length,
+        16,
       )
-      await rig.trips.query('update hf.workflow set expires_at = now()')
-      await purgeExpired(rig.trips)
-      assert.equal(await countArchived(rig), 0)
     })
 
     test('a long loop keeps a small row, and is compensated in order with a slower branch', async () => {
       const trip = workflow(trips, database, {
         ...defaults,
-        steps: (steps) =>
-          steps.parallel('both', [
-            (branch) =>
-              branch.call('slow', rooms.reserve, {
-                input: () => ({ item: 'a' }),
-                compensate: rooms.release,
-              }),
-            (branch) =>
-              branch
-                .each('loop', { items: () => range(60), max: 60 }, (loop) =>
-                  loop.local('do', ({ tx, item }) => log(tx, `do ${item}`), {
-                    compensate: ({ tx, item }) => log(tx, `undo ${item}`),
-                  }),
-                )
-                .local('last', () => gate.open())
-                .waitFor('wait', hotel.approved, wait),
-          ]),
+        events: decisions,
+        async run(w): Promise<void> {
+          const loop = async (): Promise<void> => {
+            for (const n of range(60))
+              await w.transaction(`do:${n}`, ({ tx }) => log(tx, `do ${n}`), {
+                compensate: ({ tx }) => log(tx, `undo ${n}`),
+              })
+            await w.transaction('last', () => gate.open())
+            await w.wait('wait', 'approved', { timeout: '1h' })
+          }
+          await Promise.all([w.call('slow', rooms.reserve, { item: 'a' }, undoable), loop()])
+        },
       })
       await using rig = await WorkflowRig.open(engine, trip)
       using gate = rig.hold('reserve')
@@ -157,31 +117,27 @@ for (const engine of engines) {
         each.type === 'workflow' && each.change === 'step-compensated' ? each.step : [],
       )
       assert.equal(compensated.indexOf('slow'), 60)
-      await assertLargestWrite(rig, 5_000)
+      await assertLargestWrite(rig, 7_500)
     })
 
     test('deploys and operators see the archived steps', async () => {
-      const first = release(['off', 'a', 'loop', 'wait', 'b'])
+      const first = release(['a'])
       await using rig = await WorkflowRig.open(engine, first)
-      for (const id of ['t1', 't2']) {
-        await rig.start(first, { id })
-        await rig.untilWaiting(id, 'wait')
-      }
-      await rig.firstInstance.drain()
-      await rig.trips.query(
-        `update hf.workflow_definition set last_seen_at = now() - interval '1 hour'`,
+      await rig.start(first, { id: 't1' })
+      await rig.untilWaiting('t1', 'wait')
+      assert.equal(
+        (await rig.trips.query(`select from hf.workflow_step where name = 'a'`)).rowCount,
+        1,
       )
 
-      const target = { name: 'trip', id: 't2', retentionMs: 60_000 }
-      assert.equal((await abandonWorkflow(rig.trips, target, { actor: 'ann' })).length, 31)
-      await assert.rejects(
-        rig.addInstance([release(['off', 'loop', 'wait', 'b'])]),
-        /step 'a' was removed/,
+      const next = release([])
+      // A release is recognized by the text of its function.
+      const changed = { ...next, run: (w: never, input: never) => next.run(w, input) }
+      await assert.rejects(rig.addInstance([changed]), /has the step 'a'/)
+      assert.equal(
+        (await abandonRun(rig.trips, { name: 'trip', id: 't1' }, { actor: 'ann' })).length,
+        61,
       )
-      const next = release(['early', 'loop', 'wait', 'off', 'a', 'b'])
-      await rig.deliver('approved', 't1', await rig.addInstance([next]))
-      await rig.until(next, 't1')
-      assert.deepEqual(await rig.lines('trips'), ['a', 'a', 'off', 'b'])
     })
   })
 }

@@ -9,20 +9,18 @@ import { database, defaults, rooms, WorkflowRig, trips } from '../rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
-  steps: (steps) =>
-    steps
-      .localPivot('p', () => {})
-      .parallel('both', [
-        (b) => b.call('c', rooms.confirm, { input: () => ({ item: 'a' }) }),
-        (b) => b.sleep('s', '50ms').local('l', () => ({ n: 1 })),
-      ]),
+  run: (w) =>
+    Promise.all([
+      w.call('c', rooms.confirm, { item: 'a' }, { compensate: false }),
+      w.sleep('s', '50ms').then(() => w.transaction('l', () => {})),
+    ]),
 })
 
 test('a timer fires while a call is in flight', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   using call = rig.hold('confirm')
   await rig.start(declared, { id: 't1' })
-  await rig.until(declared, 't1', ({ state }) => state.n === 1)
+  await rig.until(declared, 't1', ({ steps }) => steps.join() === 'c')
   call.open()
 
   assert.equal((await rig.until(declared, 't1')).status, 'completed')

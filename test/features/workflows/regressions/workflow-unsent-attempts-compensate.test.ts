@@ -6,13 +6,13 @@ import { test } from 'node:test'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { PlannedWorkflow } from '../planner-rig.ts'
+import { PlannedRun } from '../planner-rig.ts'
 import { database, defaults, rooms, WorkflowRig, trips } from '../rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
   retry: { maxAttempts: 1, maxDelay: '10ms' },
-  steps: (steps) => steps.pivot('p', rooms.confirm, { input: () => ({ item: 'a' }) }),
+  run: (w) => w.call('p', rooms.confirm, { item: 'a' }, { pivot: true }),
 })
 
 test('a rejected call is not an attempt', async () => {
@@ -26,8 +26,8 @@ test('a rejected call is not an attempt', async () => {
 })
 
 test('a call that a crash interrupted is not an attempt', async () => {
-  const run = new PlannedWorkflow(declared)
+  const run = new PlannedRun(declared)
   for (let claims = 0; claims < 3; claims += 1) assert.deepEqual(await run.claim(), ['p'])
 
-  assert.equal(run.progress.steps[0]?.failures, undefined)
+  assert.equal(run.journal.get('p')?.setback, undefined)
 })

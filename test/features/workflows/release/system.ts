@@ -1,5 +1,5 @@
 /**
- * A release of `trips` that declares no workflows, and so is refused while the rig's are unfinished.
+ * A release of `trips` that declares no workflows, and so does not fit the rig's unfinished runs.
  */
 import { contract, service, sql, system, type System } from 'holdfast'
 

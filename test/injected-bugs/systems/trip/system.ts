@@ -2,7 +2,7 @@
  * Books a trip by taking a payment and reserving a seat. If no seat is left, the payment is
  * refunded.
  *
- * This is a typical hand-written workflow, whose only state is the idempotency key of each step.
+ * This is a typical hand-written saga, whose only state is the idempotency key of each step.
  */
 import { withPrepare, command, contract, edge, service, sql, system } from 'holdfast'
 import { z } from 'zod'

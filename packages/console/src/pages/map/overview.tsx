@@ -53,7 +53,7 @@ export function Overview({ map }: { map: LiveMap }) {
 function useOtherProblems(nodes: LiveMap['nodes']) {
   const { stuckWorkflows, lateQueues, firingAlerts } = useStatus().counts
   // Other overrides are drawn on their edges.
-  const overrides = useOverrides('job', 'workflow')
+  const overrides = useOverrides('job')
   return [
     ...nodes
       .filter(({ outage }) => outage !== null)
@@ -67,7 +67,7 @@ function useOtherProblems(nodes: LiveMap['nodes']) {
           {
             status: 'stuck',
             url: pageUrl('workflows', { status: 'stuck' }),
-            text: countOf(stuckWorkflows, 'stuck workflow'),
+            text: countOf(stuckWorkflows, 'stuck workflow run'),
           },
         ]
       : []),

@@ -1,11 +1,10 @@
 /**
- * The badge of a workflow. Being stuck or paused matters more than the direction in which it runs.
+ * The badge of a run. Being stuck matters more than the direction in which it runs.
  */
 import type { WorkflowSummary } from '../../api/types.ts'
 import { StatusBadge } from '../../components/badge.tsx'
 
-/** Shows `stuck`, `paused` or the workflow's status. */
+/** Shows `stuck` or the run's status. */
 export function WorkflowStatus({ workflow }: { workflow: WorkflowSummary }) {
-  if (workflow.stuckReason !== null) return <StatusBadge status="stuck" />
-  return <StatusBadge status={workflow.isPaused ? 'paused' : workflow.status} />
+  return <StatusBadge status={workflow.stuckReason === null ? workflow.status : 'stuck'} />
 }

@@ -21,6 +21,7 @@ import {
   type System,
   type TelemetryListener,
   nodeClock,
+  devHooks,
   loadSystem,
   paint,
   print,
@@ -34,6 +35,7 @@ import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
 import type { Serve, SystemWithConsole } from '../console/dev-console.ts'
 import { collectDatabases, openDatabaseAccess } from '../db/access.ts'
 import { runApplication } from './application.ts'
+import { installWorkflowTraps } from '../../traps/index.ts'
 import { stopClockAtBreakpoints } from './breakpoints.ts'
 import { recordValues } from './record-values.ts'
 import type { DevTarget } from './target.ts'
@@ -80,6 +82,9 @@ export async function dev(target: DevTarget, options: DevOptions, hooks: DevHook
   // original `fetch` would bypass the watcher.
   const stopWatching = watchNetworkAccess((access) => reportNetwork(access, asJson))
   stopClockAtBreakpoints()
+  installWorkflowTraps()
+  // After an edit, the runs that no longer fit are parked, and the system still starts.
+  devHooks.acceptsAnyRelease = () => true
   const start = async (startup: Startup): Promise<RunningSystem> => {
     hooks.onLoad?.(startup.system)
     const running = await startWithTools(startup, options)

@@ -7,8 +7,6 @@
  */
 import {
   diffMaps,
-  findWorkflowConflicts,
-  renderWorkflowConflicts,
   renderDifferences,
   buildGraph,
   buildMap,
@@ -30,13 +28,13 @@ export async function printDifferences(
     return buildMap(oldSystem, restrictAssumptions(oldSystem, assumptions))
   })
   const after = buildMap(system, assumptions)
-  const [differences, workflowConflicts] = [
-    diffMaps(before, after),
-    findWorkflowConflicts(before, after),
-  ]
-  if (json) return printJson({ since: diff, differences, workflowConflicts })
+  const differences = diffMaps(before, after)
+  if (json) return printJson({ since: diff, differences })
   print(renderDifferences(differences, diff))
-  if (workflowConflicts.length > 0) print(`\n${renderWorkflowConflicts(workflowConflicts)}`)
+  if (before.graph.workflows.length > 0)
+    print(
+      '\nThe map does not show steps. `holdfast workflows check` tests whether the stored runs fit this code.',
+    )
 }
 
 /** Restricts the assumptions to the services and stores that exist in `system`. */

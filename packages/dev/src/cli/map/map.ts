@@ -40,7 +40,6 @@ import {
   type MapCommandOptions,
   assertCompatibleOptions,
 } from './options.ts'
-import { printWorkflow } from './workflow.ts'
 import { printTraces } from './traces.ts'
 import { parseInteger } from '../parse-integer.ts'
 
@@ -52,8 +51,6 @@ export async function map(path: string, options: MapCommandOptions): Promise<voi
   // The path may be a scenario file, to select one of several in a folder.
   const folder = /\.sim\.\w+$/.test(path) ? dirname(path) : path
   const system = await loadSystem(folder)
-  if (options.workflow !== undefined)
-    return printWorkflow(system, options.workflow, options, colorize)
   const observation = await loadObservation(path, system, options)
   const assumptions = { ...parseAssumptions(options), ...configuredBroker(system) }
   const systemMap = buildMap(system, {

@@ -10,7 +10,6 @@ export interface MapCommandOptions {
   readonly mermaid?: boolean
   readonly svg?: string
   readonly team?: string
-  readonly workflow?: string
   readonly diff?: string
   readonly fromOtlp?: string
   readonly availability?: readonly string[]
@@ -29,10 +28,7 @@ export interface MapCommandOptions {
 const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json'])
 
 /** The options that render a single map, and so cannot be used with `--diff`. */
-const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team', 'workflow'])
-
-/** The options that can be used with `--workflow`. */
-const WORKFLOW_OPTIONS: ReadonlySet<string> = new Set(['workflow', 'json', 'mermaid', 'svg'])
+const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team'])
 
 /**
  * Rejects options that would be ignored, because an ignored threshold would look like one that was
@@ -55,13 +51,6 @@ export function assertCompatibleOptions(options: MapCommandOptions): void {
     throw new HoldfastError('HF_USAGE', {
       detail: `${toFlag(ignored)} cannot be used with --diff, because it renders a single map`,
       fix: `Run \`holdfast map\` once with ${toFlag(ignored)}, and once with --diff.`,
-    })
-  }
-  const ignoredByWorkflow = Object.keys(options).find((name) => !WORKFLOW_OPTIONS.has(name))
-  if (options.workflow !== undefined && ignoredByWorkflow !== undefined) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${toFlag(ignoredByWorkflow)} cannot be used with --workflow, because it applies to the whole map`,
-      fix: 'Only --json, --mermaid and --svg can be used with --workflow.',
     })
   }
   if (team === undefined || svg !== undefined) return

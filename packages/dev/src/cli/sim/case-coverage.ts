@@ -7,7 +7,7 @@ import {
   type JobCase,
   type JobCommitCoverage,
   type WorkflowCase,
-  type WorkflowStepCoverage,
+  type WorkflowCoverage,
 } from '../../sim/index.ts'
 
 const HEADINGS: Readonly<Record<WorkflowCase | JobCase, readonly [string, string]>> = {
@@ -30,10 +30,18 @@ interface Row {
 }
 
 /** Returns the lines of the workflows' tables. */
-export function formatWorkflowCoverage(rows: readonly WorkflowStepCoverage[]): readonly string[] {
-  return [...Map.groupBy(rows, ({ workflow }) => workflow)].flatMap(([workflow, own]) =>
-    formatTable(`workflow ${workflow}`, own),
-  )
+export function formatWorkflowCoverage(all: readonly WorkflowCoverage[]): readonly string[] {
+  return all.flatMap(({ workflow, seeds, steps }) => {
+    if (steps.length === 0) return `workflow ${workflow}  not tested: no run reached a step`
+    const rows = steps.map(({ step, kind, seeds: seen, cases }) => ({
+      step: `${step} (${kind}${seen < seeds ? `, in ${seen} of ${seeds} seeds` : ''})`,
+      cases,
+    }))
+    return [
+      ...formatTable(`workflow ${workflow}`, rows),
+      '  Steps that no run reached are not listed.',
+    ]
+  })
 }
 
 /** Returns the lines of the jobs' tables. */

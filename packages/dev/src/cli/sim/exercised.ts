@@ -33,12 +33,12 @@ export function formatExercised(
   ]
   // A search that has stopped at a failure says little about what is reachable.
   if (!coverage && violations.some(({ kind }) => kind !== 'no-result')) return warnings
-  const steps = Object.fromEntries(
-    workflows.map(({ workflow, step, attempts }) => [`${workflow}/${step}`, attempts]),
+  const reached = Object.fromEntries(
+    workflows.map(({ workflow, steps }) => [workflow, steps.length]),
   )
   const parts = [
     `${formatShare(operations)} operations succeeded`,
-    workflows.length > 0 && `${formatShare(steps)} workflow steps reached`,
+    workflows.length > 0 && `${formatShare(reached)} workflows ran`,
     statements && `${Object.keys(statements).length} distinct statements`,
     `${writes} writes`,
     faults && `${formatShare(faults)} directed faults tried`,
@@ -51,7 +51,7 @@ export function formatExercised(
     summary,
     `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
     ...formatList('never succeeded', listMissed(operations).map(withStatuses)),
-    ...formatList('never reached', listMissed(steps)),
+    ...formatList('never reached', listMissed(reached)),
     ...formatList('not compared', Object.keys(uncompared)),
     ...formatList('server error', Object.values(errors)),
     ...formatList('not tried', coverage ? listMissed(faults ?? {}) : []),

@@ -1,9 +1,9 @@
 /**
- * Hides the polling of workflow and job workers in a printed trace, where it would bury the steps.
+ * Hides the polling of job workers in a printed trace, where it would bury the steps.
  */
 
 /** Matches the statements that the trace labels as polls, unless they failed. */
-const POLLING = /^\s*\S+\s+db:\S+\s+sql\s+\[(?:workflow|job) poll\] .* -> \d/
+const POLLING = /^\s*\S+\s+db:\S+\s+sql\s+\[job poll\] .* -> \d/
 const STATEMENT_EVENT = /\sevent\s+(?:statement|commit|reply) (\S+#\d+)$/
 const CONNECTED_EVENT = /\sevent\s+connected \S+$/
 

@@ -56,8 +56,8 @@ export function addEvent(storage: Storage, event: TimedEvent, instance: string):
     addEntry(storage, { atMs, kind: 'leader', severity, service, message })
   } else if (event.type === 'workflow') {
     const { workflow, id, detail = 'no reason was given', traceId = null } = event
-    const message = `The workflow ${workflow} ${id} is stuck: ${detail}`
-    // An outage can affect thousands of workflows. One example per minute is enough.
+    const message = `The run ${id} of ${workflow} is stuck: ${detail}`
+    // An outage can affect thousands of runs. One example per minute is enough.
     const key = `stuck ${service} ${workflow} ${floorTo(atMs, MINUTE_MS)}`
     if (storage.number('select 1 from entry where key = ?', key) === undefined)
       addEntry(

@@ -197,7 +197,7 @@ export function findFailedTraceId(
   return row?.id ?? null
 }
 
-/** Returns up to 20 traces that contain steps of a workflow, oldest first. */
+/** Returns up to 20 traces that contain steps of a run, oldest first. */
 export function findWorkflowTraceIds(
   storage: Storage,
   ...workflow: [string, string, string]

@@ -6,18 +6,14 @@
  * compared.
  */
 import { describeCall, describeEntryPoint, describeEvent } from '../render/edge-label.ts'
-import { type LeaderNode, listSteps, type WorkflowNode, type StepNode } from '../background.ts'
+import type { LeaderNode } from '../background.ts'
 import {
-  describeAction,
-  describeCompensation,
   describeJob,
   describeLeader,
-  describeLimits,
   describeWorkflow,
   describeSchedule,
   effectName,
   formatCron,
-  formatLongDuration,
   formatProtection,
 } from '../render/background-label.ts'
 import { formatFinding } from '../render/text.ts'
@@ -37,7 +33,6 @@ export interface Difference {
     | 'call'
     | 'event'
     | 'workflow'
-    | 'step'
     | 'job'
     | 'schedule'
     | 'leader'
@@ -73,7 +68,6 @@ const KINDS: readonly Difference['kind'][] = [
   'call',
   'event',
   'workflow',
-  'step',
   'job',
   'schedule',
   'leader',
@@ -125,7 +119,13 @@ function collectItems({ graph, calls, paths, findings, broker }: SystemMap): Map
     ...graph.events.map((each): MapItem => {
       return { kind: 'event', name: each.name, attributes: { '': describeEvent(each, broker) } }
     }),
-    ...graph.workflows.flatMap(toWorkflowItems),
+    ...graph.workflows.map((each): MapItem => {
+      const attributes = {
+        '': describeWorkflow(each).join('; '),
+        'input version': String(each.version),
+      }
+      return { kind: 'workflow', name: each.id, attributes }
+    }),
     ...graph.jobs.map((each): MapItem => {
       const attributes = { '': describeJob(each).join('; '), 'input version': String(each.version) }
       return { kind: 'job', name: each.id, attributes }
@@ -183,39 +183,6 @@ function toCallItem(metrics: CallMetrics, callee: HandlerNode | undefined): MapI
       'suppresses retries:': suppressesRetries ? 'yes' : 'no',
     },
   }
-}
-
-function toWorkflowItems(workflow: WorkflowNode): readonly MapItem[] {
-  const attributes = {
-    '': describeWorkflow(workflow).join('; '),
-    'state version': String(workflow.declared.version),
-    'steps:': formatOrder(workflow.steps),
-  }
-  const steps = listSteps(workflow.steps).map((step): MapItem => {
-    const [compensation, limits] = [describeCompensation(step), describeLimits(step, workflow)]
-    return {
-      kind: 'step',
-      name: `${workflow.id}/${step.name}`,
-      attributes: {
-        '': describeAction(step),
-        'phase:': step.phase,
-        ...(step.isConditional ? { 'conditional:': 'yes' } : {}),
-        ...(compensation === undefined ? {} : { 'compensation:': compensation }),
-        ...(limits.length === 0 ? {} : { 'limits:': limits.join('; ') }),
-        ...('retry' in step
-          ? { 'retry delay up to': formatLongDuration(step.retry.maxDelayMs) }
-          : {}),
-      },
-    }
-  })
-  return [{ kind: 'workflow', name: workflow.id, attributes }, ...steps]
-}
-
-/** Formats the order and nesting of steps: `reserve, checks(risk | limit), charge`. */
-function formatOrder(steps: readonly StepNode[]): string {
-  const format = (step: StepNode): string =>
-    'branches' in step ? `${step.name}(${step.branches.map(formatOrder).join(' | ')})` : step.name
-  return steps.map(format).join(', ')
 }
 
 function toLeaderItem(leader: LeaderNode): MapItem {

@@ -6,7 +6,6 @@
  */
 import type { BreakingChange } from './compatibility.ts'
 import type { Difference } from './diff.ts'
-import type { WorkflowConflict } from './workflow-conflicts.ts'
 import { plural } from 'holdfast/internal'
 
 const SIGNS = { added: '+', removed: '−', changed: '~' } as const
@@ -54,18 +53,6 @@ export function renderBreakingChanges(all: readonly BreakingChange[], revision: 
     ...table(['change', 'location', 'description', 'affects'], rows),
     '',
     `${plural(all.length, 'breaking change')}, ${affectedCount} with affected consumers.`,
-  ].join('\n')
-}
-
-/** Renders the changes that running workflows cannot continue on as a table. */
-export function renderWorkflowConflicts(all: readonly WorkflowConflict[]): string {
-  const rows = all.map(({ workflow, message, affected }) => [`\`${workflow}\``, message, affected])
-  return [
-    '### Changes that running workflows cannot continue on',
-    '',
-    ...table(['workflow', 'change', 'affects'], rows),
-    '',
-    'While an affected workflow exists, the new release fails to start with `HF_WORKFLOW_RELEASE_REFUSED`.',
   ].join('\n')
 }
 

@@ -9,13 +9,7 @@
 import { formatDuration, plural } from 'holdfast/internal'
 import { firstAttemptTimeoutMs } from '../edge-policy.ts'
 import type { Finding } from './finding.ts'
-import {
-  type CallEdge,
-  type EventEdge,
-  type Graph,
-  isCompensation,
-  mergeEdgesByName,
-} from '../graph.ts'
+import { type CallEdge, type EventEdge, type Graph, mergeEdgesByName } from '../graph.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import { wasUsed, type Observation, type ObservedCalls } from '../observed/aggregate.ts'
 import type { SystemMetrics } from '../metrics.ts'
@@ -41,7 +35,7 @@ export function lintDrift({ graph }: SystemMetrics, observed: Observation): read
     ...lintDeadLetters(observed),
     // A compensation that was not needed is no sign of an obsolete edge.
     ...lintUnusedEdges(
-      [...edges.filter((each) => !isCompensation(each)), ...graph.events],
+      [...edges.filter((each) => !each.isCompensation), ...graph.events],
       observed,
     ),
   ]

@@ -1,7 +1,7 @@
 /**
  * Descriptions of workflows, schedules and leaders, shared by all renderers and by the diff.
  */
-import { formatDuration, type LeaderEffect, plural, type RetryPolicy } from 'holdfast/internal'
+import { formatDuration, type LeaderEffect, plural } from 'holdfast/internal'
 import type {
   BackgroundCaller,
   FollowerNode,
@@ -10,8 +10,7 @@ import type {
   ProjectionNode,
   WorkflowNode,
   ScheduleNode,
-  StepCall,
-  StepNode,
+  QueueNode,
 } from '../background.ts'
 
 const HOUR_MS = 3_600_000
@@ -28,21 +27,26 @@ export function formatCallers(callers: readonly BackgroundCaller[]): string {
   return callers.map(({ kind, name }) => `${kind} ${name}`).join(', ')
 }
 
-/** Describes the limits of a workflow. */
-export function describeWorkflow({ steps, declared }: WorkflowNode): readonly string[] {
-  const { max, maxPerKey } = declared.concurrency
-  const end = steps.some(({ phase }) => phase === 'pivot') ? 'reaches its pivot' : 'completes'
+/** Describes the timeout, the events and the limits of a workflow. */
+export function describeWorkflow(workflow: WorkflowNode): readonly string[] {
+  const { timeoutMs, events } = workflow
   return [
-    `compensated unless it ${end} within ${formatLongDuration(declared.timeoutMs)}`,
-    ...(declared.repeatWhile === undefined ? [] : ['repeats, with that limit for each cycle']),
-    ...(max === undefined ? [] : [`at most ${max} at a time`]),
-    ...(maxPerKey === undefined ? [] : [`at most ${maxPerKey} per key`]),
+    timeoutMs === undefined ? 'no timeout' : `timeout ${formatLongDuration(timeoutMs)}`,
+    ...(events.length === 0 ? [] : [`waits for ${events.join(', ')}`]),
+    ...describeQueue(workflow, 'per step'),
   ]
 }
 
 /** Describes the limits of a job. */
 export function describeJob(job: JobNode): readonly string[] {
-  const { concurrency, rate, retry, breaker, timeoutMs } = job
+  const limits = describeQueue(job, `of up to ${formatLongDuration(job.timeoutMs)}`)
+  return job.hasOnFailed ? [...limits, 'has onFailed'] : limits
+}
+
+function describeQueue(
+  { concurrency, rate, retry, breaker }: QueueNode,
+  attempts: string,
+): readonly string[] {
   const delays = retry.delaysMs?.map(formatLongDuration).join(', ')
   const per = `per ${formatLongDuration(rate?.perMs ?? 0)}`
   const limits = [
@@ -54,82 +58,11 @@ export function describeJob(job: JobNode): readonly string[] {
   ] as const
   return [
     ...limits.flatMap(([max, scope]) => (max === undefined ? [] : `${max} ${scope}`)),
-    `${plural(retry.maxAttempts, 'attempt')} of up to ${formatLongDuration(timeoutMs)}`,
+    `${plural(retry.maxAttempts, 'attempt')} ${attempts}`,
     delays && `retries after ${delays}`,
     breaker &&
       `breaker opens for ${formatLongDuration(breaker.cooldownMs)} after ${plural(breaker.failures, 'failure')}`,
-    job.hasOnFailed && 'has onFailed',
   ].flatMap((each) => each || [])
-}
-
-/** Says what a step does: `call stock.reserve`, `for each item, at most 20`. */
-export function describeAction(step: StepNode): string {
-  if (step.kind === 'call') return `call ${step.call.callee}`
-  if (step.kind === 'local') return 'local transaction'
-  if (step.kind === 'run') return 'function, as a job'
-  if (step.kind === 'child') return `child ${step.child}`
-  if (step.kind === 'fanOut') return `${step.child} for each item, ${step.concurrency} at a time`
-  if (step.kind === 'wait') return `wait for ${step.events.join(' or ')}`
-  if (step.kind === 'sleep') {
-    const { durationMs } = step
-    return `sleep ${durationMs === undefined ? 'until a computed time' : formatLongDuration(durationMs)}`
-  }
-  if (step.kind === 'each') return `for each item, at most ${step.max}`
-  if (step.kind === 'repeat') return `repeat, at most ${plural(step.max, 'time')}`
-  return step.kind === 'parallel' ? 'in parallel' : 'group'
-}
-
-/** Says what undoes a step, or returns `undefined` if nothing does. */
-export function describeCompensation(step: StepNode): string | undefined {
-  if (step.kind === 'call') return step.compensation?.callee
-  if (!('isCompensated' in step) || !step.isCompensated) return undefined
-  return 'child' in step ? `undo ${step.child}` : describeAction(step)
-}
-
-/** Returns a step's name with its marks: `charge (PIVOT)`, `review (conditional)`. */
-export function formatStepName({ name, phase, isConditional }: StepNode): string {
-  if (phase === 'pivot') return `${name} (PIVOT)`
-  return isConditional ? `${name} (conditional)` : name
-}
-
-/** Describes the timeout of a wait, or each layer that retries a step. */
-export function describeLimits(step: StepNode, workflow: WorkflowNode): readonly string[] {
-  if (step.kind === 'wait') {
-    const then = step.handlesTimeout ? 'runs onTimeout' : 'compensates'
-    return [`after ${formatLongDuration(step.timeoutMs)}, ${then}`]
-  }
-  if (!('retry' in step)) return []
-  const durable = describeDurableRetry(step.retry, workflow, step.phase === 'before-pivot')
-  if (step.kind === 'run') return [`timeout ${formatLongDuration(step.timeoutMs)}`, durable]
-  return step.kind === 'call' ? [describeEdgeRetry(step.call), durable] : [durable]
-}
-
-/** Describes each layer that retries the compensation of a step. */
-export function describeCompensationLimits(
-  step: StepNode,
-  workflow: WorkflowNode,
-): readonly string[] {
-  if (!('retry' in step)) return []
-  const durable = describeDurableRetry(step.retry, workflow, false)
-  if (step.kind !== 'call') return step.isCompensated ? [durable] : []
-  return step.compensation === undefined ? [] : [describeEdgeRetry(step.compensation), durable]
-}
-
-function describeEdgeRetry({ policy: { attemptsMax, deadlineMs } }: StepCall): string {
-  return `edge: ${plural(attemptsMax, 'attempt')} in ${formatDuration(deadlineMs)}`
-}
-
-/** `maxAttempts` and the workflow's timeout apply only while the workflow can still be compensated. */
-function describeDurableRetry(
-  { maxAttempts, maxDurationMs }: RetryPolicy,
-  { declared }: WorkflowNode,
-  canCompensate: boolean,
-): string {
-  if (!canCompensate) return `workflow: retries for ${formatLongDuration(maxDurationMs)}`
-  const duration = formatLongDuration(Math.min(maxDurationMs, declared.timeoutMs))
-  return Number.isFinite(maxAttempts)
-    ? `workflow: ${plural(maxAttempts, 'attempt')} in ${duration}`
-    : `workflow: retries for ${duration}`
 }
 
 /** Formats when a schedule runs: `30 2 * * * Europe/Berlin`. */

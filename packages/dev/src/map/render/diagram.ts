@@ -10,13 +10,7 @@ import type { LeaderNode } from '../background.ts'
 import { countCompleted, formatBrokerLabel } from './edge-label.ts'
 import { stalenessLabels } from './staleness-label.ts'
 import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared-edges.ts'
-import {
-  type ClientNode,
-  type EventEdge,
-  type Graph,
-  isCompensation,
-  type ServiceNode,
-} from '../graph.ts'
+import { type ClientNode, type EventEdge, type Graph, type ServiceNode } from '../graph.ts'
 import { wasUsed, type Observation } from '../observed/aggregate.ts'
 import type { SystemMap } from '../system-map.ts'
 import type { CallMetrics } from '../metrics.ts'
@@ -210,7 +204,7 @@ function callLines(all: readonly CallMetrics[], observation: Observation | undef
   const groups = groupWithFirst(all, (each) => policyText(each) + callersText(each))
   return groups.flatMap(([first, group]) => [
     ...truncateLines(group, ({ edge }) =>
-      name(isCompensation(edge) ? `${edge.operation} (compensation)` : edge.operation),
+      name(edge.isCompensation ? `${edge.operation} (compensation)` : edge.operation),
     ),
     declaredLine(policyText(first)),
     ...(first.isBackgroundOnly ? [declaredLine(callersText(first))] : []),

@@ -12,6 +12,7 @@ import {
   plural,
   formatPercent,
 } from 'holdfast/internal'
+import { isAssumedCaller } from '../background.ts'
 import { formatCallers } from './background-label.ts'
 import type { EventEdge, HandlerNode } from '../graph.ts'
 import type { ObservedCalls, ObservedEvents, Percentiles } from '../observed/aggregate.ts'
@@ -44,15 +45,9 @@ export function describeCall(numbers: CallMetrics, key: string | undefined): str
 function describeBackgroundCallers({ edge, isBackgroundOnly }: CallMetrics): string[] {
   const { backgroundCallers: callers } = edge
   if (callers.length === 0) return []
-  // Jobs and schedules do not declare their calls.
-  const isAssumed = callers.some(({ kind }) => kind === 'job' || kind === 'schedule')
-  const verb = isAssumed ? 'may be called by' : 'called by'
+  const verb = callers.some(isAssumedCaller) ? 'may be called by' : 'called by'
   const prefix = isBackgroundOnly ? verb : 'may also be called by'
-  const isDurable = callers.some(({ kind }) => kind === 'workflow')
-  return [
-    `${prefix} ${formatCallers(callers)}`,
-    ...(isDurable ? ['the workflow repeats a call that fails'] : []),
-  ]
+  return [`${prefix} ${formatCallers(callers)}`]
 }
 
 /** Describes the declared options other than deadline and attempts, in pipeline order. */

@@ -12,7 +12,6 @@ import {
   layOut,
   type Point,
   type EdgeRoute,
-  type Size,
 } from './layout.ts'
 import type { DiagramNode, Diagram, DiagramEdge, TextLine } from './diagram.ts'
 import { style } from './svg-style.ts'
@@ -28,13 +27,7 @@ export interface Caption {
   readonly description: readonly string[]
 }
 
-/** A drawing whose top left corner is at the origin. */
-export interface Figure extends Size {
-  readonly svg: string
-}
-
 const MARGIN = 28
-const FIGURE_GAP = 48
 const HEADER = 64
 const FOOTER = 40
 const LINE_HEIGHT = 15
@@ -50,21 +43,15 @@ const NAME_HEIGHT = 19
 /** The minimum distance between two edges where they attach to a node. */
 const PORT_SPACING = 16
 
-/** Lays out a diagram and returns it as an SVG document, with any figures in rows below it. */
-export function renderSvgPage(
-  diagram: Diagram,
-  caption: Caption,
-  figures: readonly Figure[] = [],
-): string {
+/** Lays out a diagram and returns it as an SVG document. */
+export function renderSvgPage(diagram: Diagram, caption: Caption): string {
   const boxes = diagram.nodes.map((node) => toLayoutNode(node, diagram.edges))
   const layout = layOut(boxes, diagram.edges.map(toLayoutEdge))
   const [header, footer] = [caption.header.join(SEPARATOR), caption.footer.join(SEPARATOR)]
   const texts = [header, footer].map((each) => textWidth(each, SMALL_FONT_SIZE, SANS_WIDTH_RATIO))
-  const contentWidth = Math.max(layout.width, ...texts, ...figures.map((each) => each.width), 480)
-  const rows = arrangeInRows(figures, contentWidth)
-  const rowsTop = layout.height + (layout.height > 0 && figures.length > 0 ? FIGURE_GAP : 0)
+  const contentWidth = Math.max(layout.width, ...texts, 480)
   const width = Math.ceil(contentWidth + 2 * MARGIN)
-  const height = Math.ceil(rowsTop + rows.height + 2 * MARGIN + HEADER + FOOTER)
+  const height = Math.ceil(layout.height + 2 * MARGIN + HEADER + FOOTER)
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img" aria-labelledby="map-title map-desc">`,
     `<title id="map-title">${escapeXml(caption.title)}</title>`,
@@ -77,28 +64,10 @@ export function renderSvgPage(
     ...diagram.edges.map((edge, index) => renderEdge(edge, at(layout.routes, index))),
     ...diagram.nodes.map((node, index) => renderNode(node, at(boxes, index), layout, index)),
     '</g>',
-    ...(figures.length > 0 ? [place(rows, MARGIN, MARGIN + HEADER + rowsTop)] : []),
     `<text class="small" x="${MARGIN}" y="${height - MARGIN}">${escapeXml(footer)}</text>`,
     '</svg>',
     '',
   ].join('\n')
-}
-
-/** Moves a figure to a position. */
-export function place({ svg }: Figure, x: number, y: number): string {
-  return `<g transform="translate(${round(x)} ${round(y)})">${svg}</g>`
-}
-
-function arrangeInRows(figures: readonly Figure[], width: number): Figure {
-  const parts: string[] = []
-  let [x, y, height] = [0, 0, 0]
-  for (const figure of figures) {
-    if (x + figure.width > width) [x, y] = [0, height + FIGURE_GAP]
-    parts.push(place(figure, x, y))
-    x += figure.width + FIGURE_GAP
-    height = Math.max(height, y + figure.height)
-  }
-  return { width, height, svg: parts.join('\n') }
 }
 
 /** Separates the items of the header and footer. */
@@ -194,7 +163,7 @@ function renderLines(lines: readonly TextLine[], { x, y }: Point): string[] {
 }
 
 /** Returns the width of a line of small monospace text. */
-export function monoWidth(text: string): number {
+function monoWidth(text: string): number {
   return textWidth(text, SMALL_FONT_SIZE, MONO_WIDTH_RATIO)
 }
 
@@ -221,6 +190,6 @@ const ENTITIES: Readonly<Record<string, string>> = {
  * Escapes text for XML. Control characters become spaces, because most of them make an XML document
  * invalid.
  */
-export function escapeXml(text: string): string {
+function escapeXml(text: string): string {
   return text.replaceAll(/[&<>"]|[^\P{C}\n]/gu, (each) => ENTITIES[each] ?? ' ')
 }

@@ -17,7 +17,6 @@ interface Palette {
   readonly event: string
   readonly observed: string
   readonly error: string
-  readonly compensation: string
 }
 
 const light: Palette = {
@@ -30,7 +29,6 @@ const light: Palette = {
   event: '#7a4a06',
   observed: '#2b6a3f',
   error: '#b3261e',
-  compensation: '#6b3fa0',
 }
 
 const dark: Palette = {
@@ -43,7 +41,6 @@ const dark: Palette = {
   event: '#e5b264',
   observed: '#8fd0a4',
   error: '#ff8f85',
-  compensation: '#c9a7f5',
 }
 
 const BASE_RULES = `
@@ -63,11 +60,6 @@ text { font-family: ui-sans-serif, system-ui, 'Segoe UI', 'DejaVu Sans', sans-se
 .external .node { stroke-dasharray: 5 4; }
 .unknown .node { stroke-dasharray: 2 4; }
 .team .node { stroke-width: 2.4; }
-.flow, .undo, .boundary, .divider, .frame { fill: none; stroke-width: 1.4; }
-.undo, .boundary { stroke-dasharray: 5 3; }
-.conditional .node, .frame.conditional { stroke-dasharray: 5 4; }
-.pivot .node { stroke-width: 3; }
-.small.heading { font-size: 14px; font-weight: 650; }
 `
 
 /** The CSS embedded in every SVG diagram. */
@@ -86,7 +78,6 @@ function colorRules({
   event,
   observed,
   error,
-  compensation,
 }: Palette): string {
   return `
 .background { fill: ${background}; }
@@ -103,16 +94,7 @@ function colorRules({
 .violated .small.observed, .violated .small.status, .undeclared .small.status { fill: ${error}; }
 .unknown .node { stroke: ${error}; }
 .team .node { stroke: ${faint}; }
-.workflow .small.name, .service .small.name, .small.heading { fill: ${text}; }
+.service .small.name { fill: ${text}; }
 .service .small.status { fill: ${error}; }
-.flow, .boundary { stroke: ${faint}; }
-.flow-head { fill: ${faint}; }
-.frame, .divider { stroke: ${border}; }
-.step-call .action { fill: ${call}; }
-.step-wait .action, .step-sleep .action { fill: ${event}; }
-.step-wait .node, .step-sleep .node { stroke: ${event}; }
-.pivot .node { stroke: ${text}; }
-.undo, .compensation .node { stroke: ${compensation}; }
-.undo-head, .compensation .action { fill: ${compensation}; }
 `
 }

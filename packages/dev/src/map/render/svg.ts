@@ -12,9 +12,6 @@ import {
 } from 'holdfast/internal'
 import { groupByTeam, listTeams } from './group-by-team.ts'
 import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
-import type { WorkflowNode } from '../background.ts'
-import { renderWorkflowText } from './background-text.ts'
-import { drawWorkflow } from './workflow-figure.ts'
 import { renderSvgPage } from './svg-page.ts'
 import type { MapAssumptions, SystemMap } from '../system-map.ts'
 import { renderText } from './text.ts'
@@ -40,36 +37,14 @@ export interface SvgOptions {
  */
 export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
   const diagram = selectDiagram(map, team)
-  const drawn = new Set(diagram.nodes.map(({ name }) => name))
-  const workflows = map.graph.workflows.filter(({ service }) => drawn.has(service))
-  const omitted = workflows.length - WORKFLOWS_MAX
-  const note = omitted > 0 ? [`${plural(omitted, 'more workflow')}: see --workflow`] : []
   const caption = {
     title: `Service map of ${map.graph.system}`,
     name: team === undefined ? map.graph.system : `${map.graph.system}: team ${team}`,
     header: buildHeader(map, diagram),
-    footer: [...buildFooter(map), ...note],
+    footer: buildFooter(map),
     description: renderText(map),
   }
-  return renderSvgPage(diagram, caption, workflows.slice(0, WORKFLOWS_MAX).map(drawWorkflow))
-}
-
-/** The number of workflows that are drawn below the services. */
-const WORKFLOWS_MAX = 6
-
-/** Renders one workflow as an SVG document. */
-export function renderWorkflowSvg(workflow: WorkflowNode): string {
-  const caption = {
-    title: `Workflow ${workflow.id}`,
-    name: workflow.name,
-    header: [
-      'steps run from top to bottom',
-      'after a failure, compensations run from bottom to top',
-    ],
-    footer: ['edge: retries within one call', 'workflow: durable retries of the whole step'],
-    description: renderWorkflowText(workflow),
-  }
-  return renderSvgPage({ nodes: [], edges: [] }, caption, [drawWorkflow(workflow)])
+  return renderSvgPage(diagram, caption)
 }
 
 function selectDiagram(map: SystemMap, team: string | undefined): Diagram {

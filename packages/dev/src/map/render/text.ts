@@ -18,7 +18,7 @@ import {
   renderJobs,
   renderLeader,
   renderProjections,
-  renderWorkflowText,
+  renderWorkflows,
   renderSchedules,
 } from './background-text.ts'
 import { stalenessRows } from './staleness-label.ts'
@@ -32,6 +32,7 @@ import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 import { isAssumedCaller } from '../background.ts'
+import { isWorkflowCommand } from '../graph.ts'
 
 export type { Paint, Tone } from './text-table.ts'
 
@@ -44,11 +45,7 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
     ...section('clients', table(clientRows(map, paint)), paint),
     ...section('calls', table(callRows(map, paint)), paint),
     ...section('events', table(eventRows(map, paint)), paint),
-    ...section(
-      'workflows',
-      workflows.flatMap((each) => renderWorkflowText(each, paint)),
-      paint,
-    ),
+    ...section('workflows', renderWorkflows(workflows, paint), paint),
     ...section('jobs', renderJobs(map.graph.jobs, paint), paint),
     ...section('schedules', renderSchedules(schedules, paint), paint),
     ...section(
@@ -281,14 +278,18 @@ function assumptionLines({ assumed, graph }: SystemMap): readonly string[] {
   )
   const { availabilityDefault, availability, causes, workMs, instances, ratePerSecond } = assumed
   const overridden = Object.keys(causes)
-  const declarers =
-    graph.followers.length > 0 ? 'a workflow, a leader or a follower' : 'a workflow or a leader'
+  const declarers = graph.followers.length > 0 ? 'a leader or a follower' : 'a leader'
   return [
     `each service, database and external service has ${formatPercent(availabilityDefault)} availability and fails independently`,
     ...formatEntries(availability, formatPercent).map((each) => `except ${each}`),
     'a handler that can make calls makes every call that its service declares, once each and sequentially',
     ...(hasDeclaredCalls
       ? [`except the calls that ${declarers} declares, which only they make`]
+      : []),
+    ...(graph.calls.some(isWorkflowCommand)
+      ? [
+          'except the commands with an idempotency key in a service that has workflows, which only background work sends',
+        ]
       : []),
     ...(overridden.length === 0 ? [] : [`except ${overridden.join(', ')}: see \`causes\``]),
     ...formatEntries(workMs, formatDuration).map(

@@ -18,7 +18,6 @@ import {
   withBasePath,
   matchExternalRoute,
 } from 'holdfast/internal'
-import { listWorkflowHandlers } from './workflow-steps.ts'
 
 /**
  * Lists the commands and queries of all services, including external ones, and all subscriptions.
@@ -33,7 +32,7 @@ export function listOperations(system: System): readonly string[] {
   return [...calls, ...subscribed]
 }
 
-/** Lists everything that has a handler: operations, schedules, leaders, jobs and workflow steps. */
+/** Lists everything that has a handler: operations, schedules, leaders, jobs and workflows. */
 export function listHandlers(system: System): readonly string[] {
   const led = system.services.flatMap(({ name, leaders }) =>
     leaders.map((each) => leaderOperation(name, each.name)),
@@ -46,8 +45,12 @@ export function listHandlers(system: System): readonly string[] {
     ...led,
     ...projected,
     ...system.services.flatMap(({ jobs }) => jobs.map(jobOperation)),
-    ...listWorkflowHandlers(system),
   ]
+}
+
+/** Removes the step from a name such as `orders:checkout/reserve`, since only the workflow is declared. */
+export function handlerOf(operation: string): string {
+  return operation.replace(/^([^:/]+:[^/]+)\/.*/s, '$1')
 }
 
 /**

@@ -44,6 +44,31 @@ export interface ServiceParts {
   readonly watch: (handle: WireHandler) => WireHandler
 }
 
+/** Makes a process wait for the result of `before`, if there is one, whenever it asks a primary for a connection. */
+export function wrapPools(
+  parts: ServiceParts,
+  before: () => Promise<unknown> | undefined,
+): ServiceParts {
+  const wrap = (pool: ConnectionPool): ConnectionPool => ({
+    ...pool,
+    acquire: async (...args) => {
+      const pending = before()
+      if (pending !== undefined) await pending
+      return pool.acquire(...args)
+    },
+  })
+  const connections = wrap(parts.connections)
+  const shards =
+    parts.shards &&
+    new Map(
+      [...parts.shards].map(([name, pool]) => [
+        name,
+        pool === parts.connections ? connections : wrap(pool),
+      ]),
+    )
+  return { ...parts, connections, ...(shards && { shards }) }
+}
+
 /** A feature, as the cluster sees it. */
 export interface ClusterFeature {
   /** May add the servers of a database. If no feature does, the database gets one plain server. */

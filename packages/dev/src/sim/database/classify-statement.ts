@@ -66,7 +66,7 @@ export interface StatementInfo {
   readonly injectableErrors: readonly InjectedError[]
   /** The text without real timeouts. The simulated server applies them in virtual time. */
   readonly textWithoutTimeouts: string
-  /** The start of the text, for the trace. A label marks the polls of workflow workers. */
+  /** The start of the text, for the trace. A label marks the polls of job workers. */
   readonly summary: string
 }
 
@@ -229,8 +229,7 @@ function classify(original: string): StatementInfo {
 
 function summarize(original: string): string {
   const text = original.replace(LEADING_COMMENTS, '').replaceAll(TAGS, '').replaceAll(/\s+/g, ' ')
-  const worker = (['workflow', 'job'] as const).find((each) => hasTag(original, `${each}-poll`))
-  const label = worker === undefined ? '' : `[${worker} poll] `
+  const label = hasTag(original, 'job-poll') ? '[job poll] ' : ''
   return label + text.trim().slice(0, SUMMARY_LENGTH_MAX)
 }
 

@@ -6,7 +6,7 @@
 export interface CaseCoverage<Case extends string> {
   readonly case: Case
   /**
-   * `not-reached` means that no workflow or job got there. `not-covered` means that one did, but the
+   * `not-reached` means that no job got there. `not-covered` means that a job or a workflow did, but the
    * case never happened, usually because there were too few seeds.
    */
   readonly status: 'covered' | 'not-covered' | 'not-reached' | 'not-applicable'
@@ -24,9 +24,15 @@ interface CoverageRow {
 /** Adds up the same row of two runs. */
 export function addRows<Row extends CoverageRow>(one: Row, other: Row): Row {
   const attempts = one.attempts + other.attempts
-  const cases = one.cases.map(({ case: name, count, reason }, index) =>
-    rateCase(name, { attempts, count: count + (other.cases[index]?.count ?? 0), reason }),
-  )
+  const cases = one.cases.map(({ case: name, count, reason }, index) => {
+    const added = other.cases[index]
+    // A case applies if it does in any run.
+    return rateCase(name, {
+      attempts,
+      count: count + (added?.count ?? 0),
+      reason: added?.reason && reason,
+    })
+  })
   return { ...one, attempts, cases }
 }
 

@@ -10,7 +10,7 @@ import type { SimulatedFeature } from './simulated-feature.ts'
 
 const POLL_US = 1_000
 
-/** Retries parked projections. The testers of jobs and workflows retry their own work. */
+/** Retries parked projections. The tester of jobs retries jobs and workflows. */
 export function retryParkedWork(
   scheduler: Scheduler,
   findDatabases: (service: string) => readonly DatabaseServer[],

@@ -5,7 +5,7 @@ import type { Outcomes } from '../checks/verdict/outcomes.ts'
 import type { Violation } from '../checks/violation.ts'
 import type { EngineLimit } from '../database/engine-limit.ts'
 import type { JobCommitCoverage } from '../features/jobs/coverage.ts'
-import type { WorkflowStepCoverage } from '../features/workflows/coverage.ts'
+import type { WorkflowCoverage } from '../features/workflows/coverage.ts'
 import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { TraceStep } from '../kernel/trace.ts'
 
@@ -85,7 +85,7 @@ export interface SeedResult extends Pick<
   /** What happened at each commit of a job. */
   readonly jobs: readonly JobCommitCoverage[]
   /** What happened to each workflow step. */
-  readonly workflows: readonly WorkflowStepCoverage[]
+  readonly workflows: readonly WorkflowCoverage[]
 }
 
 /** The combined result of all seeds. */
@@ -117,8 +117,8 @@ export interface SimulationResult {
   readonly coverage: readonly FaultCoverage[]
   /** The cases that were observed at the commits of each declared job. */
   readonly jobs: readonly JobCommitCoverage[]
-  /** The cases that were observed at each call and local step of each declared workflow. */
-  readonly workflows: readonly WorkflowStepCoverage[]
+  /** The cases that were observed at each step that a run has reached, for each declared workflow. */
+  readonly workflows: readonly WorkflowCoverage[]
   /** The names of the `sometimes` checks that were not true in any seed. */
   readonly unreached: readonly string[]
   /**

@@ -69,7 +69,7 @@ import { JobTester } from '../features/jobs/job-tester.ts'
 import { RunningJobs } from '../features/jobs/running-jobs.ts'
 import { retryParkedWork } from '../features/parked-work.ts'
 import { ReadReplicas } from '../features/replicas/read-replicas.ts'
-import type { WorkflowTests } from '../features/workflows/cases.ts'
+import type { Refusals } from '../features/workflows/refusals.ts'
 import { WorkflowTester } from '../features/workflows/workflow-tester.ts'
 import { Shards } from '../features/shards/shards.ts'
 import type { SimulatedFeature } from '../features/simulated-feature.ts'
@@ -145,7 +145,7 @@ export class Run {
     seed: number,
     system: System,
     prepared: readonly PreparedDatabase[],
-    options: RunOptions & { readonly workflowTests?: WorkflowTests },
+    options: RunOptions & { readonly refusals?: Refusals },
   ) {
     this.#seed = seed
     this.#system = system
@@ -177,7 +177,7 @@ export class Run {
       new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
     this.#failures = this.#createHandlerFailures()
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
-    this.#workflows = this.#createWorkflowTester(options.workflowTests)
+    this.#workflows = this.#createWorkflowTester(options.refusals)
     this.#jobs = this.#createJobTester()
     this.#runningJobs = new RunningJobs(scheduler)
     this.#features = this.#createFeatures()
@@ -303,18 +303,20 @@ export class Run {
       scheduler: this.#scheduler,
       faults: this.#faults,
       allowed: allowedFaultKinds(this.#options),
+      mustComplete: (service, job) => this.#workflows.mustComplete(service, job),
       findDatabases: (service) => this.#findDatabases(service),
     })
   }
 
-  #createWorkflowTester(
-    tests: WorkflowTests = { steps: new Map(), cases: new Map() },
-  ): WorkflowTester {
+  #createWorkflowTester(refusals: Refusals = new Map()): WorkflowTester {
+    const { previousVersion, allow } = this.#options
     return new WorkflowTester({
       seed: this.#seed,
       system: this.#system,
-      previousVersion: this.#options.previousVersion,
-      tests,
+      systems: previousVersion === undefined ? [this.#system] : [this.#system, previousVersion],
+      allowed: allowedFaultKinds(this.#options),
+      neverRefused: allow?.neverRefused ?? [],
+      refusals,
       scheduler: this.#scheduler,
       faults: this.#faults,
       findDatabases: (service) => this.#findDatabases(service),

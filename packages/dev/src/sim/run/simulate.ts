@@ -26,7 +26,7 @@ import { resolveStubs } from '../cluster/external-stub.ts'
 import { stopwatchMs } from '../kernel/real-timers.ts'
 import { collectFrameworkStatements } from './warmup.ts'
 import { Run } from './run.ts'
-import { prepareWorkflowTests } from '../features/workflows/cases.ts'
+import { prepareRefusals } from '../features/workflows/refusals.ts'
 import { hasReachedViolationLimit, summarize } from './summary.ts'
 import { validateAllow } from '../checks/verdict/allow.ts'
 import { withResultCheck } from './result-check.ts'
@@ -132,6 +132,7 @@ async function runSeeds(
   const preparations = await withWatchdog('the migrations to be read', async () =>
     planDatabases(system, options),
   )
+  const refusals = await prepareRefusals(system)
   const runSeed = await prepareSeeds(system, options)
   const results: SeedResult[] = []
   const open = options.database === 'postgres' ? openPrivateServer : options.postgres
@@ -153,8 +154,7 @@ async function runSeeds(
     if (seeds.length === 0) await reset()
     for (const seed of seeds) {
       const result = await runSeed(seed, async (own) => {
-        const workflowTests = await prepareWorkflowTests(system, own)
-        const run = new Run(seed, system, await reset(), { ...own, stubs, workflowTests })
+        const run = new Run(seed, system, await reset(), { ...own, stubs, refusals })
         return withWatchdog(`seed ${seed} to finish`, async () => run.finish())
       })
       results.push(result)

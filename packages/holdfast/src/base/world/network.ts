@@ -152,6 +152,8 @@ export interface Listener {
 export interface WorkflowAttempt {
   readonly workflow: string
   readonly id: string
+  /** How often the run has called `again`. */
+  readonly cycle: number
   readonly step: string
   /** False if the step's own function sends the request. */
   readonly isCall: boolean

@@ -5,11 +5,12 @@ import { isHoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
 import { checkRelease } from '../../features/workflows/index.ts'
 import type { Service } from '../../model/index.ts'
-import { type CheckResult, fromError, pass, runCheck } from './check.ts'
+import { plural } from '../format.ts'
+import { type CheckResult, fail, fromError, pass, runCheck } from './check.ts'
 
 const HAS_TABLES = `select where to_regclass('hf.workflow_release') is not null`
 
-/** Fails if this release would refuse to start. A database without the tables of workflows has no result. */
+/** Fails if this release would refuse to start or would park runs. A database without the tables of workflows has no result. */
 export async function checkWorkflows(
   database: Database,
   service: Service,
@@ -18,8 +19,13 @@ export async function checkWorkflows(
   const result = await runCheck('workflows', service.name, async () => {
     try {
       hasTables = (await database.query(HAS_TABLES)).rows.length > 0
-      if (hasTables) await checkRelease(database, service)
-      return pass('the unfinished runs do not keep this release from starting')
+      const unfit = hasTables ? await checkRelease(database, service) : []
+      if (unfit.length > 0)
+        return fail(
+          `this release can start, but would park ${plural(unfit.length, 'run')}`,
+          'Run `holdfast workflows check` to see why.',
+        )
+      return pass('this release can continue a sample of the unfinished runs')
     } catch (error) {
       return fromError(
         error,

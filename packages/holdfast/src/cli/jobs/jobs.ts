@@ -1,13 +1,14 @@
 /**
  * The `holdfast jobs` commands. Stored text is escaped, because it can come from a system's users.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { OperationResults } from '../../features/index.ts'
-import type { Service, System } from '../../model/index.ts'
-import { formatList, plural } from '../format.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { plural } from '../format.ts'
 import { authorOf } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
+import { findQueue } from '../operations/find-queue.ts'
 import {
   type FilterOptions,
   readSelection,
@@ -30,7 +31,7 @@ type ListedJob = OperationResults['jobs.list'][number] & { readonly service: str
 export async function runList(folder: string, options: ListOptions): Promise<void> {
   const { status, tenant, error, limit, after: afterId } = options
   const system = await loadSystem(folder)
-  const only = options.name === undefined ? undefined : await findJob(system, options.name)
+  const only = options.name === undefined ? undefined : await findQueue(system, 'job', options.name)
   const filter = { name: only?.name, status, tenant, error, afterId, limit: limit + 1 }
   const pages = await runOnEachService(system, 'jobs.list', filter, { only: only?.service })
   const found = pages.flatMap(({ service, result }) =>
@@ -54,7 +55,7 @@ export async function runShow(
   options: { readonly json?: boolean },
 ): Promise<void> {
   const system = await loadSystem(folder)
-  const { service, name } = await findJob(system, given)
+  const { service, name } = await findQueue(system, 'job', given)
   const details = await runOnService(system, service, 'jobs.show', { name, id })
   const job = { service: service.name, ...details }
   if (options.json) return printJson({ job })
@@ -63,7 +64,8 @@ export async function runShow(
     enqueued: formatTimestamp(job.enqueuedAtMs),
     started: job.startedAtMs === null ? null : formatTimestamp(job.startedAtMs),
     key: job.key || null,
-    workflow: job.parent && `${job.parent.name} ${job.parent.id}`,
+    workflow:
+      job.parent && `${job.parent.name.slice(WORKFLOW_JOB_PREFIX.length)} ${job.parent.runId}`,
     trace: job.traceId,
     ...job.payloads,
   }
@@ -83,7 +85,7 @@ export async function runChange(
   const { id, folder } = readSelection('job', operands, options)
   const { all = false, yes = false, status, tenant, error } = options
   const system = await loadSystem(folder)
-  const { service, name } = await findJob(system, given)
+  const { service, name } = await findQueue(system, 'job', given)
   const dryRun = all && !yes
   const parameters = { name, id, all, status, tenant, error, dryRun, ...authorOf(options) }
   const { count, notes } = await runOnService(system, service, `jobs.${action}`, parameters)
@@ -110,23 +112,4 @@ function formatJob(job: ListedJob): string {
   ]
   const line = `${paint('cyan', `${service}#${name}`)}  ${escapeText(parts.filter(Boolean).join('  '))}`
   return error === null ? line : `${line}\n  ${paint('red', escapeText(error))}`
-}
-
-/** Finds a name among the declared jobs, or else among the stored ones. */
-async function findJob(system: System, given: string): Promise<{ service: Service; name: string }> {
-  const only = system.services.find((each) => given.startsWith(`${each.name}#`))
-  const name = only === undefined ? given : given.slice(only.name.length + 1)
-  const candidates = only === undefined ? system.services : [only]
-  const owners = candidates.filter(({ jobs }) => jobs.some((each) => each.name === name))
-  if (owners.length === 0) {
-    const stored = await runOnEachService(system, 'jobs.list', { name, limit: 1 }, { only })
-    owners.push(...stored.flatMap(({ service, result }) => (result.length > 0 ? service : [])))
-  }
-  if (owners[0] !== undefined && owners.length === 1) return { service: owners[0], name }
-  const declared = candidates.flatMap(({ jobs }) => jobs.map((each) => each.name))
-  const detail =
-    owners.length === 0
-      ? `unknown job '${escapeText(given)}'. Declared jobs: ${formatList(declared) || 'none'}`
-      : `several services have this job. Use one of: ${formatList(owners.map((each) => `${each.name}#${name}`))}`
-  throw new HoldfastError('HF_USAGE', { detail })
 }

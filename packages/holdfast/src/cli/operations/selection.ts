@@ -22,10 +22,7 @@ export interface SelectionOptions extends FilterOptions, AuthorOptions {
 /** Adds `--tenant` and `--error`. */
 export function addFilters(command: Command): Command {
   return command
-    .option(
-      '--tenant <id>',
-      'only those of this tenant, or the jobs of this user who has no tenant',
-    )
+    .option('--tenant <id>', 'only those of this tenant, or of this user who has no tenant')
     .option('--error <text>', 'only those whose last error contains this text')
 }
 

@@ -10,7 +10,7 @@ import {
   serviceOfTarget,
 } from '../../host/index.ts'
 import { FEATURES } from '../../features/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { jobOperation, type Service, type System } from '../../model/index.ts'
 import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
@@ -36,17 +36,14 @@ export async function runList(folder: string, { json }: Options): Promise<void> 
 /** Prints the overrides of jobs or workflows above a command's output, because they explain why work is waiting. */
 export async function printOverridesOf(
   system: System,
-  kind: OverrideTarget['kind'],
+  kind: 'job' | 'workflow',
   only?: { readonly service: Service; readonly name: string },
 ): Promise<void> {
   for (const service of only === undefined ? localServices(system) : [only.service]) {
-    const names = listOverrideTargets(service, FEATURES)
-      .filter((each) => each.kind === kind)
-      .map(({ name }) => name)
-      .filter(
-        (name) =>
-          only === undefined || name.slice(service.name.length).replace(/^[#:]/, '') === only.name,
-      )
+    const names = service.jobs
+      .filter(({ workflow }) => (workflow === undefined) === (kind === 'job'))
+      .filter(({ name, workflow = name }) => only === undefined || workflow === only.name)
+      .map(jobOperation)
     if (names.length === 0) continue
     const { overrides } = await runOnService(system, service, 'overrides.list', {})
     for (const each of overrides.filter(({ target }) => names.includes(target))) {

@@ -1,91 +1,73 @@
 /**
- * Formats workflows for the `holdfast workflows` commands. Every stored text is escaped, because IDs, states
+ * Formats runs for the `holdfast workflows` commands. Every stored text is escaped, because IDs, inputs
  * and error messages can come from a system's users.
  */
 import { escapeText } from '../../base/errors/index.ts'
+import { formatTimestamp } from '../../base/world/index.ts'
 import {
-  type WorkflowControl,
+  timelineOf,
+  type TimelineStep,
   type WorkflowDetails,
   type WorkflowSummary,
-  type StepRecord,
 } from '../../features/workflows/index.ts'
 import { isOverrideText } from '../../policy/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
 import { plural } from '../format.ts'
 import { paint } from '../output.ts'
 
 type InService<T> = T & { readonly service: string }
 
-/** Formats the name of a workflow, followed by its ID if there is one. */
-export function formatTitle(workflow: InService<{ name: string; id?: string }>): string {
-  const name = paint('cyan', escapeText(`${workflow.service}:${workflow.name}`))
-  return workflow.id === undefined ? name : `${name}  ${escapeText(workflow.id)}`
+/** Formats the name of a workflow and the ID of a run. */
+export function formatTitle({
+  service,
+  name,
+  id,
+}: InService<{ name: string; id: string }>): string {
+  return `${paint('cyan', escapeText(`${service}:${name}`))}  ${escapeText(id)}`
 }
 
-/** Formats the operator's settings for all workflows with a name. */
-export function formatControl(control: InService<WorkflowControl>): string {
-  const { isPaused, maxConcurrency } = control
-  const limit = maxConcurrency === null ? '' : `, at most ${maxConcurrency} at a time`
-  return `${formatTitle(control)}  all workflows are ${isPaused ? 'paused' : `resumed${limit}`}`
+/** Formats one run of a list, with a second line if it is stuck or failing. */
+export function formatSummary(run: InService<WorkflowSummary>): string {
+  const { status, steps, events, stuckReason, error, wakeAtMs } = run
+  const line = [
+    formatTitle(run),
+    status,
+    steps.length > 0 && `at ${escapeText(steps.join(', '))}`,
+    events > 0 && plural(events, 'unconsumed event'),
+    paint('dim', `since ${formatTime(run.startedAtMs)}`),
+    wakeAtMs !== null && paint('dim', `due ${formatTime(wakeAtMs)}`),
+  ]
+    .filter(Boolean)
+    .join('  ')
+  if (stuckReason !== null)
+    return `${line}\n    ${paint('red', 'stuck')}  ${escapeText(stuckReason)}`
+  if (error === null || (status !== 'running' && status !== 'compensating')) return line
+  return `${line}\n    ${paint('yellow', isOverrideText(error) ? 'held' : 'failing')}  ${escapeText(error)}`
 }
 
-/** Formats one workflow of a list, with further lines if it is stuck or has failing steps. */
-export function formatSummary(workflow: InService<WorkflowSummary>): string {
-  const { status, steps, isPaused, unconsumedEvents, stuckReason, wakeAtMs } = workflow
-  const parts = [formatTitle(workflow), status]
-  if (steps.length > 0) parts.push(`at ${escapeText(steps.join(', '))}`)
-  if (isPaused) parts.push('paused')
-  if (unconsumedEvents > 0) parts.push(plural(unconsumedEvents, 'unconsumed event'))
-  if (workflow.droppedEvents > 0) parts.push(plural(workflow.droppedEvents, 'dropped event'))
-  parts.push(paint('dim', `since ${formatTime(workflow.startedAtMs)}`))
-  if (wakeAtMs !== null && !isPaused) parts.push(paint('dim', `due ${formatTime(wakeAtMs)}`))
-  const lines = [parts.join('  ')]
-  if (stuckReason !== null) lines.push(`${paint('red', 'stuck')}  ${escapeText(stuckReason)}`)
-  for (const step of status === 'abandoned' ? [] : workflow.failingSteps) {
-    const description = describeFailingStep(step)
-    if (stuckReason?.startsWith(description)) continue
-    const label = isOverrideText(step.lastError ?? '') ? 'held' : 'failing'
-    lines.push(`${paint('yellow', label)}  ${escapeText(`${description}: ${step.lastError}`)}`)
-  }
-  if (isPaused && lines.length > 1)
-    lines.push('Nothing is retried until `holdfast workflows resume`.')
-  return lines.join('\n    ')
-}
-
-/** Formats everything that is stored about a workflow. */
-export function formatDetails(workflow: InService<WorkflowDetails>): string {
-  const { key, progress, signals, cancelReason, audit } = workflow
-  const failure = progress?.failure
-  const timeline = (progress?.steps ?? [])
-    .flatMap(timelineOf)
-    .toSorted((one, other) => one.atMs - other.atMs)
-  const history = audit.map(({ atMs, id, action, actor, detail }) =>
-    [formatTime(atMs), actor, id === null ? `${action} (all)` : action, detail]
-      .join('  ')
-      .trimEnd(),
+/** Formats everything that is stored about a run. */
+export function formatDetails(run: InService<WorkflowDetails>): string {
+  const { failure, parent, cycle, pendingEvents, audit } = run
+  const facts = Object.entries({
+    input: run.input,
+    result: run.result,
+    failure: failure && `${failure.reason}: ${failure.message}`,
+    canceled: failure === undefined && run.cancelReason,
+    cycle: cycle > 0 && String(cycle + 1),
+    key: run.key,
+    parent: parent && `${parent.name} ${parent.id}`,
+    trace: run.traceId,
+  }).flatMap(([label, text]) => (text ? `  ${label.padEnd(8)}  ${escapeText(text)}` : []))
+  const events = pendingEvents.map(
+    ({ receivedAtMs, type, payload }) => `${formatTime(receivedAtMs)}  ${type}  ${payload}`,
+  )
+  const history = audit.map(({ atMs, actor, action, reason }) =>
+    [formatTime(atMs), actor, action, reason].join('  ').trimEnd(),
   )
   return [
-    formatSummary(workflow),
-    ...section('Concurrency key', key === '' ? [] : [key]),
-    ...section('Failure', failure === undefined ? [] : [`${failure.reason}: ${failure.message}`]),
-    ...section(
-      'Cancellation',
-      cancelReason === null || failure !== undefined ? [] : [cancelReason],
-    ),
-    ...section(
-      'Steps',
-      timeline.map(({ atMs, text }) => `${formatTime(atMs)}  ${text}`),
-    ),
-    ...section(
-      'State',
-      progress === null ? [] : JSON.stringify(progress.state, null, 2).split('\n'),
-    ),
-    ...section(
-      'Unconsumed events',
-      signals.map(
-        ({ event, eventId, payload }) => `${event}  ${eventId}  ${JSON.stringify(payload)}`,
-      ),
-    ),
+    formatSummary(run),
+    ...facts,
+    ...section('Steps', timelineOf(run).map(formatStep)),
+    ...section('Unconsumed events', events),
     ...section('History', history),
   ].join('\n')
 }
@@ -95,51 +77,26 @@ function section(title: string, lines: readonly string[]): readonly string[] {
   return ['', paint('bold', title), ...lines.map((line) => `  ${escapeText(line)}`)]
 }
 
-/** Returns a line for the step, and another for its compensation. */
-function timelineOf(record: StepRecord): { readonly atMs: number; readonly text: string }[] {
-  const { path, status, startedAtMs, endedAtMs = startedAtMs, note, failures } = record
-  const line = (atMs: number, state: string, detail: string | undefined) => ({
-    atMs,
-    text: `${state.padEnd(12)}  ${path}${detail === undefined ? '' : `  (${detail})`}`,
-  })
-  if (status !== 'compensated' && !isCompensating(record)) {
-    const detail = status === 'running' ? describeProgress(record) : note
-    return [line(startedAtMs, status, detail)]
-  }
-  const undoneAtMs = record.compensatedAtMs ?? failures?.sinceMs ?? record.compensationSentAtMs
-  const step = line(startedAtMs, outcomeBeforeCompensation(record), note)
-  if (status !== 'compensated')
-    return [step, line(undoneAtMs ?? endedAtMs, 'compensating', describeProgress(record))]
-  const detail = record.isCompensationAssumed
-    ? 'An operator recorded that it was undone'
-    : undefined
-  return [step, line(undoneAtMs ?? endedAtMs, status, detail)]
+function formatStep(step: TimelineStep): string {
+  const { name, status, action, isPivot, startedAtMs: atMs = step.endedAtMs } = step
+  const time = atMs === undefined ? '' : formatTime(atMs)
+  const detail = describeProgress(step)
+  const parts = [
+    time.padEnd(20),
+    status.padEnd(12),
+    name,
+    action,
+    isPivot && 'pivot',
+    detail && `(${detail})`,
+  ]
+  return parts.filter(Boolean).join('  ')
 }
 
-/** Returns how the step itself ended, because its status now describes the compensation. */
-function outcomeBeforeCompensation(record: StepRecord): 'done' | 'failed' | 'unknown' {
-  const { hasSucceeded, assumedOutcome, wasRefused, firstSentAtMs } = record
-  if (hasSucceeded || assumedOutcome === 'succeeded') return 'done'
-  if (wasRefused || assumedOutcome === 'failed') return 'failed'
-  // A local step is never sent, and has an effect only if it has committed.
-  return firstSentAtMs === undefined ? 'done' : 'unknown'
-}
-
-function describeProgress({
-  failures,
-  delays,
-  dueAtMs,
-  isInFlight,
-}: StepRecord): string | undefined {
-  if (delays !== undefined && !isInFlight)
-    return `delayed until ${formatTime(delays.retryAtMs)}: ${delays.error}`
-  if (failures !== undefined) {
-    const { count, retryAtMs, error } = failures
-    const next = retryAtMs === undefined ? 'needs an operator' : `next at ${formatTime(retryAtMs)}`
-    return `${plural(count, 'failed attempt')}, ${isInFlight ? 'one in flight' : next}: ${error}`
-  }
-  if (isInFlight) return 'in flight'
-  return dueAtMs === undefined ? undefined : `until ${formatTime(dueAtMs)}`
+function describeProgress({ setback, dueAtMs, note }: TimelineStep): string | undefined {
+  if (setback === undefined) return dueAtMs === undefined ? note : `until ${formatTime(dueAtMs)}`
+  const { failures, retryAtMs, error } = setback
+  const next = retryAtMs === undefined ? 'needs an operator' : `next at ${formatTime(retryAtMs)}`
+  return `${failures === 0 ? 'delayed' : plural(failures, 'failed attempt')}, ${next}: ${error}`
 }
 
 function formatTime(epochMs: number): string {

@@ -1,149 +1,148 @@
 /**
- * The `holdfast workflows` commands, which inspect and control workflows.
+ * The `holdfast workflows` commands, which inspect and control runs.
  */
 import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { qualifyId } from '../../execution/auth/index.ts'
 import type { OperationResults } from '../../features/index.ts'
-import type { AssumedOutcome, WorkflowFilter } from '../../features/workflows/index.ts'
-import { formatControl, formatDetails, formatSummary, formatTitle } from './format-workflow.ts'
+import type { Service, System } from '../../model/index.ts'
 import { COUNT_MAX } from '../arguments.ts'
 import { plural } from '../format.ts'
-import { authorOf, type AuthorOptions } from '../operations/author.ts'
+import { authorOf } from '../operations/author.ts'
 import { runOnEachService, runOnService, withOperations } from '../operations/connect.ts'
-import {
-  type FilterOptions,
-  readSelection,
-  type SelectionOptions,
-} from '../operations/selection.ts'
+import { findQueue } from '../operations/find-queue.ts'
+import { readSelection, type SelectionOptions } from '../operations/selection.ts'
 import { print, printJson } from '../output.ts'
 import { printOverridesOf } from '../overrides/overrides.ts'
 import { loadSystem } from '../project/load-system.ts'
+import { formatDetails, formatSummary, formatTitle } from './format-workflow.ts'
 
-interface OutputOptions {
-  readonly json?: boolean
-}
-
-interface ListOptions extends OutputOptions, FilterOptions {
-  readonly status: NonNullable<WorkflowFilter['status']> | 'all'
+interface ListOptions extends SelectionOptions {
+  readonly status: string
   readonly name?: string
-  readonly key?: string
   readonly limit: number
   readonly after?: string
 }
 
-type ChangeOptions = OutputOptions & AuthorOptions
-
-/** A workflow name and the service whose database holds it. */
-interface WorkflowName {
-  readonly service: string
-  readonly name: string
+interface RetryOptions extends SelectionOptions {
+  readonly assume?: string
+  readonly result?: string
+  readonly step?: string
 }
 
-/** Prints workflows and the operator's settings. Exits with 1 if a listed workflow is stuck. */
+interface Operands {
+  readonly id: string
+  readonly folder: string
+}
+
+/** Without `--all`, `--tenant` belongs to the ID. */
+const NEED_ALL = ['status', 'error', 'yes']
+
+/** Prints runs. Exits with 1 if a listed run is stuck. */
 export async function runList(folder: string, options: ListOptions): Promise<void> {
-  const { status, key, tenant, error, limit, after } = options
-  if (after !== undefined && options.name === undefined) throw usage('--after needs --name')
+  const { status, tenant, error, limit, after } = options
   const system = await loadSystem(folder)
-  const only = options.name === undefined ? undefined : await findWorkflow(system, options.name)
+  const only =
+    options.name === undefined ? undefined : await findQueue(system, 'workflow', options.name)
   const filter = {
+    ...(after !== undefined && (await findPosition(system, only, after))),
     name: only?.name,
     status: status === 'all' ? undefined : status,
-    key,
     tenant,
     error,
-    afterId: after,
     limit: limit + 1,
   }
-  const found = await runOnEachService(system, 'workflows.search', filter, { only: only?.service })
-  const pages = found.map(({ service: { name: service }, result }) => ({
-    workflows: result.workflows.map((each) => Object.assign({ service }, each)),
-    controls: result.controls.map((each) => Object.assign({ service }, each)),
-  }))
-  const workflows = pages.flatMap((page) => page.workflows.slice(0, limit))
-  const hasMore = pages.some((page) => page.workflows.length > limit)
-  const controls = pages
-    .flatMap((page) => page.controls)
-    .filter(({ name }) => only === undefined || name === only.name)
-    .filter(({ isPaused, maxConcurrency }) => isPaused || maxConcurrency !== null)
-  if (workflows.some(({ stuckReason }) => stuckReason !== null)) process.exitCode = 1
-  if (options.json) return printJson({ workflows, hasMore, controls })
+  const pages = await runOnEachService(system, 'workflows.list', filter, { only: only?.service })
+  const found = pages.flatMap(({ service, result }) =>
+    result.map((each) => Object.assign({ service: service.name }, each)),
+  )
+  const runs = found.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
+  const hasMore = found.length > limit
+  if (runs.some(({ stuckReason }) => stuckReason !== null)) process.exitCode = 1
+  if (options.json) return printJson({ runs, hasMore })
   await printOverridesOf(system, 'workflow', only)
-  for (const each of controls) print(formatControl(each))
-  for (const each of workflows) print(formatSummary(each))
-  if (workflows.length === 0) print(status === 'all' ? 'no workflows' : `no ${status} workflows`)
+  for (const each of runs) print(formatSummary(each))
+  if (runs.length === 0) print(status === 'all' ? 'no runs' : `no ${status} runs`)
   if (hasMore) print('There are more. Increase --limit, or use --name with --after <id>.')
 }
 
-/** Prints one workflow. */
-export async function runShow(
-  given: string,
+async function findPosition(
+  system: System,
+  workflow: { readonly service: Service; readonly name: string } | undefined,
   id: string,
-  folder: string,
-  options: OutputOptions,
-): Promise<void> {
-  const [{ service }, details] = await runOnWorkflow({ folder, given }, options, 'workflows.show', {
-    id,
-    withInputs: true,
-  })
-  const workflow = { service, ...details }
-  if (options.json) return printJson({ workflow })
-  print(formatDetails(workflow))
+): Promise<object> {
+  if (workflow === undefined) throw usage('--after needs --name')
+  const { service, name } = workflow
+  const { startedAtMs } = await runOnService(system, service, 'workflows.show', { name, id })
+  return { beforeMs: startedAtMs, beforeName: name, beforeId: id }
 }
 
-/** Retries the failing steps of a workflow, or records the outcome that the operator has established. */
+/** Prints one run. */
+export async function runShow(
+  given: string,
+  operands: Operands,
+  options: SelectionOptions,
+): Promise<void> {
+  const [{ service }, details] = await runOnOne(
+    'workflows.show',
+    { given, ...operands },
+    options,
+    {},
+  )
+  const run = { service, ...details }
+  if (options.json) return printJson({ run })
+  print(formatDetails(run))
+}
+
+/** Retries the failing steps of a run, or records the outcome that the operator has established. */
 export async function runRetry(
   given: string,
   operands: readonly string[],
-  options: SelectionOptions & { readonly assume?: AssumedOutcome },
+  options: RetryOptions,
 ): Promise<void> {
-  const { assume } = options
-  const { id, folder } = readSelection('workflow', operands, options)
-  if (id === undefined && assume !== undefined) throw usage('--assume needs the ID of one workflow')
+  const { assume, result, step } = options
+  const { id, folder } = readSelection('run', operands, options, NEED_ALL)
+  if (id === undefined && (assume ?? result ?? step) !== undefined)
+    throw usage('--assume, --result and --step need the ID of one run')
   if (id === undefined) return changeAll('retry', given, folder, options)
-  const [workflow, failing] = await runOnWorkflow({ folder, given }, options, 'workflows.retry', {
-    id,
-    assume,
-    ...authorOf(options),
-  })
-  const steps = failing.map(({ path }) => path)
-  const compensations = failing.filter((each) => each.isCompensation).map(({ path }) => path)
-  if (options.json)
-    return printJson({ ...workflow, id, steps, compensations, assumed: assume ?? null })
-  const subjects = failing.map(({ path, isCompensation }) =>
-    isCompensation ? `the compensation of ${path}` : path,
+  const parameters = { assume, result, step, ...authorOf(options) }
+  const [run, steps] = await runOnOne('workflows.retry', { given, id, folder }, options, parameters)
+  if (options.json) return printJson({ ...run, steps, assumed: assume ?? null })
+  const subjects = steps.map(({ name, isCompensation }) =>
+    isCompensation ? `the compensation of ${name}` : name,
   )
-  const subject = escapeText(subjects.join(', ')) || 'the workflow'
   const change = assume === undefined ? 'is due now' : `is recorded as ${assume}`
-  print(`${formatTitle({ ...workflow, id })}  ${subject} ${change}`)
-  if (failing.length === 0) print('It becomes stuck again unless the cause has been removed.')
+  print(`${formatTitle(run)}  ${escapeText(subjects.join(', ')) || 'the run'} ${change}`)
+  if (steps.length === 0) print('It becomes stuck again unless the cause has been removed.')
 }
 
 const CANCEL_OUTCOMES: Readonly<Record<OperationResults['workflows.cancel'], string>> = {
   canceled: 'canceled',
   pending: 'its pivot is in progress. It is compensated only if the pivot fails.',
-  blocked:
-    'the cancellation is recorded, but has no effect while the workflow cannot run. `holdfast workflows show` says why.',
+  'too-late': 'has passed its pivot. It is canceled only if it starts another cycle.',
   compensating: 'is already being compensated',
   compensated: 'has already been compensated. Nothing was changed.',
 }
 
-/** Cancels a workflow. */
+/** Cancels a run. Exits with 1 if it has passed its pivot. */
 export async function runCancel(
   given: string,
   operands: readonly string[],
   options: SelectionOptions,
 ): Promise<void> {
-  const { id, folder } = readSelection('workflow', operands, options)
+  const { id, folder } = readSelection('run', operands, options, NEED_ALL)
   if (id === undefined) return changeAll('cancel', given, folder, options)
-  const [workflow, result] = await runOnWorkflow({ folder, given }, options, 'workflows.cancel', {
-    id,
-    ...authorOf(options),
-  })
-  if (options.json) return printJson({ ...workflow, id, result })
-  print(`${formatTitle({ ...workflow, id })}  ${CANCEL_OUTCOMES[result]}`)
+  const [run, result] = await runOnOne(
+    'workflows.cancel',
+    { given, id, folder },
+    options,
+    authorOf(options),
+  )
+  if (result === 'too-late') process.exitCode = 1
+  if (options.json) return printJson({ ...run, result })
+  print(`${formatTitle(run)}  ${CANCEL_OUTCOMES[result]}`)
 }
 
-/** Changes the workflows that match one by one, so each has its own checks, fence and history. */
+/** Changes the runs that match one by one, so each has its own checks, fence and history. */
 async function changeAll(
   action: 'retry' | 'cancel',
   given: string,
@@ -151,21 +150,23 @@ async function changeAll(
   options: SelectionOptions,
 ): Promise<void> {
   const { status = 'unfinished', tenant, yes = false, json } = options
-  // Every error contains the empty text, and only a workflow with an error can be retried.
+  // Every error contains the empty text, and only a run with an error can be retried.
   const error = options.error ?? (action === 'retry' ? '' : undefined)
   const system = await loadSystem(folder)
-  const { service, name } = await findWorkflow(system, given)
+  const { service, name } = await findQueue(system, 'workflow', given)
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
   const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
-  const { workflows } = await runOnService(system, service, 'workflows.search', filter)
-  if (workflows.length > COUNT_MAX)
-    throw usage(`over ${COUNT_MAX} workflows match. Narrow the filter`)
+  const runs = await runOnService(system, service, 'workflows.list', filter)
+  if (runs.length > COUNT_MAX) throw usage(`over ${COUNT_MAX} runs match. Narrow the filter`)
   const workflow = { service: service.name, name }
   const results: { id: string; outcome: string }[] = []
   await withOperations(system, service, async (run) => {
-    for (const { id } of yes ? workflows : []) {
+    for (const { id } of yes ? runs : []) {
       const outcome = await run(`workflows.${action}`, { name, id, ...authorOf(options) }).then(
-        (result) => (typeof result === 'string' ? CANCEL_OUTCOMES[result] : 'retried'),
+        (result) => {
+          if (result === 'too-late') process.exitCode = 1
+          return typeof result === 'string' ? CANCEL_OUTCOMES[result] : 'retried'
+        },
         (cause: unknown) => {
           if (!isHoldfastError(cause, 'HF_USAGE')) throw cause
           process.exitCode = 1
@@ -176,97 +177,64 @@ async function changeAll(
       if (!json) print(`${formatTitle({ ...workflow, id })}  ${escapeText(outcome)}`)
     }
   })
-  if (json) return printJson({ ...workflow, dryRun: !yes, count: workflows.length, results })
-  if (workflows.length === 0) print('no workflows match')
+  if (json) return printJson({ ...workflow, dryRun: !yes, count: runs.length, results })
+  if (runs.length === 0) print('no runs match')
   else if (!yes)
-    print(`Nothing was changed. Pass --yes to ${action} ${plural(workflows.length, 'workflow')}.`)
+    print(`Nothing was changed. Pass --yes to ${action} ${plural(runs.length, 'run')}.`)
 }
 
-/** Abandons a workflow, and prints the steps whose effects are left to the operator. */
+/** Abandons a run, and prints the steps whose effects are left to the operator. */
 export async function runAbandon(
   given: string,
-  id: string,
-  folder: string,
-  options: ChangeOptions,
+  operands: Operands,
+  options: SelectionOptions,
 ): Promise<void> {
-  const [workflow, steps] = await runOnWorkflow({ folder, given }, options, 'workflows.abandon', {
-    id,
-    ...authorOf(options),
-  })
-  if (options.json) return printJson({ ...workflow, id, steps })
-  print(`${formatTitle({ ...workflow, id })}  abandoned`)
+  const [run, steps] = await runOnOne(
+    'workflows.abandon',
+    { given, ...operands },
+    options,
+    authorOf(options),
+  )
+  if (options.json) return printJson({ ...run, steps })
+  print(`${formatTitle(run)}  abandoned`)
   if (steps.length > 0)
     print(
       `These steps may have had an effect, and were not undone: ${escapeText(steps.join(', '))}`,
     )
 }
 
-/** Pauses or resumes workflows. `operands` is the ID, unless `all` is set, and optionally the folder. */
-export async function runSetPaused(
-  isPaused: boolean,
-  given: string,
-  operands: readonly string[],
-  options: ChangeOptions & { readonly all?: boolean; readonly concurrency?: number },
-): Promise<void> {
-  const { all = false, concurrency } = options
-  const { id, folder } = readSelection('workflow', operands, options)
-  const parameters = { id, all, ...authorOf(options) }
-  const [workflow, result] = isPaused
-    ? await runOnWorkflow({ folder, given }, options, 'workflows.pause', parameters)
-    : await runOnWorkflow({ folder, given }, options, 'workflows.resume', {
-        ...parameters,
-        concurrency,
-      })
-  const control = { ...workflow, isPaused, maxConcurrency: concurrency ?? null }
-  if (options.json) return printJson({ ...control, id: id ?? null })
-  if (id === undefined) return print(formatControl(control))
-  const note = !isPaused && result.isPaused ? ', but all workflows with this name are paused' : ''
-  print(`${formatTitle({ ...workflow, id })}  ${isPaused ? 'paused' : 'resumed'}${note}`)
+/** Replays the unfinished runs with the code in `folder`. Exits with 1 if one does not fit. */
+export async function runCheck(folder: string, options: SelectionOptions): Promise<void> {
+  const checks = await runOnEachService(await loadSystem(folder), 'workflows.check')
+  const sum = (field: 'checked' | 'unfitCount'): number =>
+    checks.reduce((total, { result }) => total + result[field], 0)
+  const [checked, unfitCount] = [sum('checked'), sum('unfitCount')]
+  const unfit = checks.flatMap(({ service, result }) =>
+    result.unfit.map((each) => Object.assign({ service: service.name }, each)),
+  )
+  if (unfitCount > 0) process.exitCode = 1
+  if (options.json) return printJson({ checked, unfitCount, unfit })
+  for (const each of unfit)
+    print(
+      `${formatTitle(each)}${each.isParked ? '  already parked' : ''}\n    ${escapeText(each.problem)}`,
+    )
+  const verdict = unfitCount === 0 ? 'can continue all' : `cannot continue ${unfitCount}`
+  print(`Checked ${plural(checked, 'run')}. This code ${verdict} of them.`)
 }
 
-/** Runs an operation on the service that has the workflow name `given`, after printing the workflow's overrides. */
-async function runOnWorkflow<Name extends keyof OperationResults>(
-  { folder, given }: { readonly folder: string; readonly given: string },
-  { json }: OutputOptions,
+/** Runs an operation on one run, after printing the overrides of its workflow. */
+async function runOnOne<Name extends keyof OperationResults>(
   operation: Name,
+  { given, folder, id: givenId }: Operands & { readonly given: string },
+  { json, tenant }: SelectionOptions,
   parameters: object,
-): Promise<readonly [WorkflowName, OperationResults[Name]]> {
+): Promise<readonly [{ service: string; name: string; id: string }, OperationResults[Name]]> {
   const system = await loadSystem(folder)
-  const { service, name } = await findWorkflow(system, given)
+  const { service, name } = await findQueue(system, 'workflow', given)
+  const id = tenant === undefined ? givenId : qualifyId(tenant, givenId)
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
-  const result = await runOnService(system, service, operation, { name, ...parameters })
-  return [{ service: service.name, name }, result]
-}
-
-/** Finds a workflow name among those that this release or an earlier one declares. */
-async function findWorkflow(
-  system: System,
-  given: string,
-): Promise<{ readonly service: Service; readonly name: string }> {
-  const isGiven = (service: Service, name: string): boolean =>
-    given === name || given === `${service.name}:${name}`
-  // If the service is evident, the databases of the others need not be reachable.
-  const [only, ...others] = system.services.filter(
-    (service) =>
-      given.startsWith(`${service.name}:`) || service.workflows.some(({ name }) => name === given),
-  )
-  const found = await runOnEachService(
-    system,
-    'workflows.names',
-    {},
-    others.length > 0 ? {} : { only },
-  )
-  const known = found.flatMap(({ service, result }) => result.map((name) => ({ service, name })))
-  const matches = known.filter(({ service, name }) => isGiven(service, name))
-  if (matches[0] !== undefined && matches.length === 1) return matches[0]
-  const names = (matches.length === 0 ? known : matches)
-    .map(({ service, name }) => `${service.name}:${name}`)
-    .join(', ')
-  throw usage(
-    matches.length === 0
-      ? `unknown workflow '${escapeText(given)}'. Known workflows: ${names || 'none'}`
-      : `several services have a workflow '${given}'. Use one of: ${names}`,
-  )
+  const result = await runOnService(system, service, operation, { name, id, ...parameters })
+  return [{ service: service.name, name, id }, result]
 }
 
 function usage(detail: string): HoldfastError {

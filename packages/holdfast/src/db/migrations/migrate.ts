@@ -156,22 +156,6 @@ export async function migrate(
   }
 }
 
-/**
- * Returns when the last of this release's own migrations was applied, in milliseconds since the Unix
- * epoch, or 0 if it has none. `newer` is from the release's `migrate`.
- */
-export async function findLatestMigrationMs(
-  database: Database,
-  { newer }: Pick<MigrateResult, 'newer'>,
-): Promise<number> {
-  const { rows } = await database.query<{ ms: number }>(
-    `select (extract(epoch from applied_at) * 1000)::float8 as ms from hf.migration
-     where scope = 'service' order by number desc offset $1 limit 1`,
-    [newer.filter(({ scope }) => scope === 'service').length],
-  )
-  return rows[0]?.ms ?? 0
-}
-
 function toSteps(scope: MigrationScope, files: readonly string[]): MigrationStep[] {
   return files.map((fileName) => ({ scope, fileName }))
 }

@@ -4,7 +4,7 @@
  *
  * Invariants:
  *   U1. A write succeeds only if the synchronous standbys have it and everything that it has read,
- *       even if it changed nothing. A replayed response, a lease, a workflow's claim and the relay's
+ *       even if it changed nothing. A replayed response, a lease, a job's claim and the relay's
  *       fetch are all writes, so none of them depends on a commit that only the primary has.
  *   U2. Reads never wait for the quorum.
  */

@@ -15,14 +15,12 @@ create table hf.audit (
   count   int not null default 0,
   actor   text not null,
   reason  text not null,
-  is_kept boolean not null default false,
   ${BUCKET_COLUMN}
 );
 create index audit_subject on hf.audit (kind, name, item, at);
-create index audit_expiry  on hf.audit (at) where not is_kept;
-comment on table  hf.audit         is 'One row for each action of an operator that has changed this database';
+create index audit_expiry  on hf.audit (at);
+comment on table  hf.audit         is 'One row for each action of an operator that has changed this database. A new row deletes those older than 90 days';
 comment on column hf.audit.id      is 'An action that changes several shards has the same ID on each';
-comment on column hf.audit.item    is 'One of the things with this name, such as the ID of a workflow. Null if the action applied to all';
+comment on column hf.audit.item    is 'One of the things with this name, such as the ID of a run. Null if the action applied to all';
 comment on column hf.audit.count   is 'Number of events that the action has redriven or discarded in this database';
-comment on column hf.audit.is_kept is 'True if the feature that wrote the row deletes it. Otherwise a new row deletes it after 90 days';
 `

@@ -1,7 +1,6 @@
 /**
- * The lifecycle of work that a service does without a request, such as running workflows or schedules.
+ * The lifecycle of work that a service does without a request, such as running jobs or leaders.
  */
-import type { MigrateResult } from '../../db/index.ts'
 
 /** A component that the host starts after the migrations and stops before closing the database. */
 export interface BackgroundWorker {
@@ -15,7 +14,7 @@ export interface BackgroundWorker {
    * Checks that this release can run on the stored data. It is called before any worker starts, and
    * an error prevents the service from starting.
    */
-  verify?(migrated: MigrateResult): Promise<void>
+  verify?(): Promise<void>
   /** Starts the work in the background. */
   start(): void
   /** Resolves within a bounded time, after the work has ended. It may be called before `start`. */

@@ -109,7 +109,7 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
   if (action === 'retry' && status === 'failed' && parent !== null)
     return usage(
       `${subject}: its run of '${parent.name}' with the ID '${parent.runId}' may have been compensated`,
-      'Run `holdfast workflows retry` for that workflow.',
+      'Run `holdfast workflows retry` for that run.',
     )
   if (action === 'retry' && status === 'failed')
     return usage(

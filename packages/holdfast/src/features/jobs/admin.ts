@@ -5,7 +5,7 @@
  *   A1. A change walks the primary key once, and leaves out jobs that were enqueued after it began.
  *       It therefore ends, even if the jobs that it retries fail again at once.
  *   A2. Each batch commits with its count in the audit entry, and holds the buckets of its rows.
- *   A3. Only its workflow retries a failed child, because the workflow may have been compensated since.
+ *   A3. Only its parent run retries a failed child, because that run may have been compensated since.
  *   A4. A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt closes them.
  */
 import { assert } from '../../base/errors/index.ts'

@@ -9,17 +9,22 @@ import {
 } from '../../execution/context/index.ts'
 import type { Feature } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
+import { workflowRuntimeOf } from '../workflows/index.ts'
 import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
 import { JOB_LOOKUP, jobEvents, type JobState } from './job-events.ts'
 import { openPushScope } from './push.ts'
 import { purge, PUSH_MIGRATIONS } from './tables.ts'
 import { channelId } from './values.ts'
 import { Watcher } from './watcher.ts'
+import { type OutputPage, storeWatch, WORKFLOW_LOOKUP, workflowEvents } from './workflow-events.ts'
 
 const PURGE_INTERVAL_MS = 600_000
 
 /** The shards of a service share their watchers, so that a wait follows its bucket. */
-const watchers = new WeakMap<object, { channels: Watcher<Page>; jobs: Watcher<JobState> }>()
+const watchers = new WeakMap<
+  object,
+  { channels: Watcher<Page>; jobs: Watcher<JobState>; runs: Watcher<OutputPage> }
+>()
 
 /** Server-sent events. */
 export const serverSentEventsFeature: Feature = {
@@ -30,17 +35,23 @@ export const serverSentEventsFeature: Feature = {
   attach(host) {
     const routes = eventRoutesOf(host.service)
     if (routes.length === 0) return {}
-    const { channels, jobs } = watchers.get(host.shards ?? host) ?? {
+    const { channels, jobs, runs } = watchers.get(host.shards ?? host) ?? {
       channels: new Watcher<Page>(CHANNEL_LOOKUP),
       jobs: new Watcher<JobState>(JOB_LOOKUP),
+      runs: new Watcher<OutputPage>(WORKFLOW_LOOKUP),
     }
-    watchers.set(host.shards ?? host, { channels, jobs })
+    watchers.set(host.shards ?? host, { channels, jobs, runs })
+    const queries = routes.filter(({ kind }) => kind === 'query')
+    const hasOutput = host.service.workflows.some(({ output }) => output !== undefined)
+    if (hasOutput) workflowRuntimeOf(host).onOutput = (id) => runs.notify([id])
     return {
       hooks: {
         openWriteScope: (context, { tx }) =>
-          openPushScope(context, tx, routes, (ids) => channels.notify(ids)),
+          openPushScope(context, tx, queries, (ids) => channels.notify(ids)),
+        storeEventStream: storeWatch,
         openEventStream(context, request) {
           const { route, selection } = request
+          if ('workflow' in selection) return workflowEvents(context, runs, selection, request)
           return 'job' in selection
             ? jobEvents(context, jobs, selection, request)
             : channelEvents(
@@ -53,6 +64,7 @@ export const serverSentEventsFeature: Feature = {
       },
       createWorker() {
         const loops = [channels.createLoop(host), jobs.createLoop(host)]
+        if (hasOutput) loops.push(runs.createLoop(host))
         if (runsBackground(host.role)) loops.push(createPurgeLoop(host))
         return { ...combineWorkers(loops), startsInEveryRole: true }
       },
@@ -60,9 +72,9 @@ export const serverSentEventsFeature: Feature = {
   },
 }
 
-function eventRoutesOf({ contract }: Service): readonly EventRoute[] {
+function eventRoutesOf({ contract }: Service): readonly (EventRoute & { readonly kind: string })[] {
   return Object.values(contract['~contract'].operations).flatMap((each) =>
-    each.kind === 'query' && each.streaming?.kind === 'events' ? each : [],
+    each.kind !== 'event' && each.streaming?.kind === 'events' ? each : [],
   )
 }
 

@@ -42,7 +42,7 @@ export function combineShardSnapshots(
   }
 }
 
-/** Every shard reports the same declared edges and workflows, in the same order. */
+/** Every shard reports the same declared edges, in the same order. */
 function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
   const projections = combineProjectionStatuses(all.map((each) => each.projections ?? []))
   const queues = Map.groupBy(
@@ -74,12 +74,6 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
         ...(overdue === undefined ? {} : { overdue: { ...overdue, events } }),
       }
     }),
-    workflows: (all[0]?.workflows ?? []).map(({ workflow }, index) => ({
-      workflow,
-      running: sum(all, ({ workflows }) => workflows[index]?.running),
-      compensating: sum(all, ({ workflows }) => workflows[index]?.compensating),
-      stuck: sum(all, ({ workflows }) => workflows[index]?.stuck),
-    })),
     leases: all.flatMap(({ leases }) => leases),
   }
 }

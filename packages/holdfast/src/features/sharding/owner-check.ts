@@ -2,7 +2,7 @@
  * Compares the owners of buckets whenever a shard is on a new server, which may have been restored
  * or may have lost commits (`moves/restored-owners.ts`, ADR 0081).
  *
- * The shard's workflows are not claimed until the comparison is recorded. A shard that is down does not
+ * The shard's jobs and runs are not claimed until the comparison is recorded. A shard that is down does not
  * delay that, because its outage would spread. The comparison is repeated until it includes them all.
  */
 import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'

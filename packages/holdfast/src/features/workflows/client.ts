@@ -99,7 +99,8 @@ export const STATUS_SQL = `(case when status = 'unmatched' then status when is_c
 export const STUCK_REASON_SQL: string = `(case when expires_at is null and not is_canceled
   and (status = 'parked' or setback_at - retrying_since >= ${STUCK_AFTER_SQL}) then error end)`
 
-const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
+/** The SQL condition for a row `job` that is no longer retained. */
+export const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
 const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED}`
 const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
 
@@ -154,7 +155,10 @@ const INSERT = `
     as (id uuid, run_id text, key text, input text, fingerprint text, idempotency_key text)) with ordinality as given
   on conflict (name, tenant, id) do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
     bucket = excluded.bucket, expires_at = null
-  where job.status = 'unmatched' and job.expires_at > now() returning id::text`
+  where job.status = 'unmatched' and job.expires_at > now() returning id::text, wakes > 0 as "hasEvents"`
+
+// The events may have arrived before the service was sharded, and must move with their run.
+const ADOPT_EVENTS = 'update hf.workflow_event set bucket = default where run = $1::text::uuid'
 
 const DELETE_EXPIRED = `
   delete from hf.job as job where name = $1 and tenant = $2 and id in (select json_array_elements_text($3::text::json)::uuid)
@@ -185,7 +189,9 @@ export async function insertRuns(
   const insert = async (): Promise<void> => {
     const given = JSON.stringify([...pending.values()].toReversed())
     const params = [...shared, accountNameOf(principal) ?? '', JSON.stringify(checkpoint), given]
-    for (const { id } of (await executor.query<{ id: string }>(INSERT, params)).rows) {
+    const inserted = await executor.query<{ id: string; hasEvents: boolean }>(INSERT, params)
+    for (const { id, hasEvents } of inserted.rows) {
+      if (hasEvents) await executor.query(ADOPT_EVENTS, [id])
       const row = pending.get(id)
       if (row !== undefined) started.add(row)
       pending.delete(id)

@@ -90,7 +90,7 @@ export interface Header {
   readonly cycle: number
   /** Missing in the first cycle, which starts with the run. */
   readonly startedAtMs?: number | undefined
-  /** The workflow's `timeout` when the cycle started. */
+  /** The longest `timeout` of the releases that have started or continued the cycle. */
   readonly timeoutMs?: number | undefined
   readonly pivot?: 'sent' | 'passed' | undefined
   readonly failure?: StoredFailure | undefined
@@ -104,6 +104,8 @@ export interface Header {
 export interface Checkpoint extends Header {
   readonly entries?: readonly Entry[]
   readonly hasArchive?: boolean
+  /** Stands for the entries that a save has archived, so that only its repetition has the same text (S1 in `store.ts`). */
+  readonly digest?: string
 }
 
 /** Something to report once a draft has been saved. */
@@ -120,6 +122,8 @@ export class Journal {
   readonly takenEvents: number[] = []
   /** The steps that run again, so that what they have written is deleted. */
   readonly restartedSteps: string[] = []
+  /** The number of chunks that each step which has just succeeded has written. */
+  readonly writtenChunks: Map<string, number> = new Map()
   isChanged = false
   hasArchive: boolean
   #header: Header
@@ -135,7 +139,7 @@ export class Journal {
   }
 
   static of(checkpoint: Checkpoint, archived: readonly Entry[] = []): Journal {
-    const { entries = [], hasArchive = false, ...header } = checkpoint
+    const { entries = [], hasArchive = false, digest: _digest, ...header } = checkpoint
     const all = new Map([...archived, ...entries].map((each) => [each.name, each]))
     const recent = entries.map(({ name }) => name)
     return Object.assign(new Journal(header, all, recent), { hasArchive })

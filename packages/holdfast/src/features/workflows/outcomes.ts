@@ -29,6 +29,8 @@ export type StepOutcome =
       readonly output: string
       readonly undone?: boolean | undefined
       readonly children?: Children
+      /** The number of chunks that it has written to the output stream. */
+      readonly chunks?: number
     }
   | { readonly kind: 'refused'; readonly code: string; readonly data: string }
   | {
@@ -37,6 +39,8 @@ export type StepOutcome =
       /** False if it does not count as an attempt. */
       readonly isFailure: boolean
       readonly mayHaveEffect: boolean
+      /** True if a shutdown has stopped it, so that another worker may repeat it at once. */
+      readonly isHandover?: boolean
     }
   | { readonly kind: 'aborted'; readonly code: string }
   | { readonly kind: 'mistake'; readonly message: string }
@@ -66,6 +70,7 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
   const entry = journal.set(before, { isInFlight: undefined, ...children })
   switch (outcome.kind) {
     case 'ok':
+      if (outcome.chunks) journal.writtenChunks.set(entry.name, outcome.chunks)
       return isCompensation
         ? recordCompensation(journal, entry, ended, outcome.undone)
         : recordSuccess(journal, entry, ended, outcome.output)
@@ -84,6 +89,18 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
       const failure = { reason: 'failed', step: entry.name, code, message } as const
       return halt(journal, { ...entry, failure, endedAtMs: ended.atMs }, ended.atMs, message)
     }
+  }
+}
+
+/** The worker that has left an attempt in flight may still be alive and send it later, so its outcome is unknown. */
+export function recordInterruptions(journal: Journal): void {
+  for (const entry of journal.entries.filter(({ isInFlight }) => isInFlight)) {
+    const { compensating, sentAtMs } = entry
+    const effect =
+      compensating?.input === undefined
+        ? sentAtMs !== undefined && entry.wasRefused !== true && { mayHaveEffect: true }
+        : { compensating: { ...compensating, mayHaveEffect: true } }
+    journal.set(entry, { isInFlight: undefined, ...effect })
   }
 }
 
@@ -154,7 +171,7 @@ function recordError(
   journal: Journal,
   before: Entry,
   { request, isCompensation, atMs, durationMs, jitter }: EndedAction,
-  { error: cause, isFailure, mayHaveEffect }: Extract<StepOutcome, { kind: 'error' }>,
+  { error: cause, isFailure, mayHaveEffect, isHandover }: Extract<StepOutcome, { kind: 'error' }>,
 ): void {
   const effect = isCompensation
     ? { compensating: { ...before.compensating, mayHaveEffect } }
@@ -162,6 +179,7 @@ function recordError(
   const entry: Entry = { ...before, ...(mayHaveEffect && effect) }
   if (journal.header.pivot === 'sent' && entry.mayHaveEffect !== true)
     journal.setHeader({ pivot: undefined })
+  if (isHandover === true) return void journal.set(entry)
   const { failures = 0, sinceMs = atMs, retriedMs = 0 } = entry.setback ?? {}
   const next = afterError(
     {

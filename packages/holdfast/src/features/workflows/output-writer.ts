@@ -4,6 +4,7 @@
  * Invariants:
  *   W1. Only the attempt that owns the run writes, one batch at a time, so the chunks commit in the order of their numbers.
  *   W2. A step's chunks are saved before its result. A step that runs again deletes them in the save that starts it.
+ *   W3. The result is saved only if the database has all of the step's chunks. After a failover has lost some, the step runs again.
  */
 import { queryByIndex } from '../../db/index.ts'
 import { StoredValues } from '../../execution/background/index.ts'
@@ -33,6 +34,8 @@ export interface StepOutput {
   readonly write: (chunk: unknown) => void
   /** Resolves when its chunks are saved, and rejects if one is not. Later chunks are ignored. */
   close(): Promise<void>
+  /** The number of chunks that it has written. */
+  count(): number
 }
 
 interface Batch {
@@ -73,8 +76,8 @@ export class OutputWriter {
       write: (chunk) => {
         if (output === undefined)
           throw invalidValue(`'${name}' needs an \`output\` schema to write`)
-        if ((count += 1) > CHUNKS_MAX) throw tooManyChunks()
         if (isClosed) return
+        if ((count += 1) > CHUNKS_MAX) throw tooManyChunks()
         const serialized = serializeBounded(output, chunk, 'a chunk of the output')
         added = Promise.all([serialized, added]).then(([{ text = 'null' }]) =>
           batches.add(this.#add(step, text)),
@@ -82,6 +85,7 @@ export class OutputWriter {
         // `close` throws the error.
         added.catch(() => undefined)
       },
+      count: () => count,
       close: async () => {
         isClosed = true
         if (count === 0) return

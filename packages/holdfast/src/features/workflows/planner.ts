@@ -115,12 +115,19 @@ export async function plan(
 }
 
 /** True if an action runs in a transaction, which also saves the journal. */
-export function isTransactional({ request }: Action): boolean {
+export function isTransactional({ request }: Pick<Action, 'request'>): boolean {
   return request.kind !== 'step' && request.kind !== 'call'
 }
 
 function isTimer(request: Request): request is TimerRequest {
   return request.kind === 'sleep' || request.kind === 'wait'
+}
+
+function outline({ open, ending }: Replay): unknown {
+  return [
+    open.map((each) => [each.name, each.kind, each.target, each.input]),
+    ending?.kind === 'returned' ? ending.kind : ending,
+  ]
 }
 
 class Planner {
@@ -132,6 +139,8 @@ class Planner {
   #hasDueWork = false
   #dependsOnEvents = false
   #isOverdue = false
+  /** True if the next replay would hide the mistake, so that the run must not be offered again. */
+  #hasDiverged = false
 
   constructor(journal: Journal, replay: Replay, circumstances: Circumstances) {
     this.#journal = journal
@@ -189,8 +198,7 @@ class Planner {
   get #timeoutAtMs(): number {
     const { pivot, timeoutMs = Infinity } = this.#journal.header
     if (pivot !== undefined || this.#isFailed) return Infinity
-    const { timeoutMs: declaredMs = Infinity } = this.#circumstances.source.workflow
-    return this.#cycleStartMs + Math.max(timeoutMs, declaredMs)
+    return this.#cycleStartMs + timeoutMs
   }
 
   /** Returns true if the time has come. Otherwise the run wakes up then. */
@@ -203,7 +211,7 @@ class Planner {
   #parkForMistake(): Next {
     const { misfit, problem = '' } = this.#replay
     const reason = misfit === undefined ? problem : CANNOT_CONTINUE + misfit
-    return { kind: 'park', reason, needsOperator: false }
+    return { kind: 'park', reason, needsOperator: this.#hasDiverged }
   }
 
   #parkForOperator(): Next | undefined {
@@ -219,6 +227,10 @@ class Planner {
   /** Returns how the attempt ends, unless the run has work left or has just failed. */
   async #forward(): Promise<Next | undefined> {
     const journal = this.#journal
+    const { timeoutMs } = this.#circumstances.source.workflow
+    // A longer timeout is kept, so that a rollback does not compensate the run.
+    if ((timeoutMs ?? Infinity) > (journal.header.timeoutMs ?? Infinity))
+      journal.setHeader({ timeoutMs })
     do this.#decideFailure()
     while (!this.#isFailed && this.#replay.problem === undefined && (await this.#deliverNext()))
     if (this.#isFailed) return undefined
@@ -294,16 +306,13 @@ class Planner {
 
   /** Does what a crash would do, so that a function which is not deterministic fails on its first run. */
   async #continueFromReplay({ name }: Entry): Promise<void> {
-    const outline = ({ open, ending }: Replay): unknown => [
-      open.map((each) => [each.name, each.kind, each.target, each.input]),
-      ending?.kind === 'returned' ? ending.kind : ending,
-    ]
     const live = this.#replay
     const replay = await Replay.of(this.#circumstances.source, this.#journal)
     if (replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))) {
       this.#replay = replay
       return
     }
+    this.#hasDiverged = true
     live.reportMistake(
       `After step '${name}', a replay of the function differs from its first run. Return a value from the step instead of assigning an outer variable, and read shared state only in steps`,
     )
@@ -383,7 +392,9 @@ class Planner {
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
     this.#assertMayCommit('`again`')
     const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
-    return { kind: 'again', input, wakeAtMs: this.#cycleStartMs + CYCLE_MS_MIN }
+    // An event can start a cycle before its time, which must not postpone all later ones.
+    const startMs = Math.min(this.#cycleStartMs, this.#circumstances.now.earliestMs)
+    return { kind: 'again', input, wakeAtMs: startMs + CYCLE_MS_MIN }
   }
 
   #timeOut(): undefined {
@@ -435,8 +446,7 @@ class Planner {
     if (entry?.setback !== undefined && !this.#isDue(entry.setback.retryAtMs ?? Infinity))
       return false
     this.#hasDueWork = true
-    const isOne = (each: Request): boolean => each.kind !== 'step' && each.kind !== 'call'
-    return mayStart && !(isOne(request) && this.#actions.some(isTransactional))
+    return mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))
   }
 
   /** Returns what has to be recorded before a call is sent (P2), or halts the step if that is no longer safe. */

@@ -9,6 +9,7 @@
  *   R3. The first mistake is final, even if the function catches its error.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
+import { drainMicrotasks, rejectionWatcher } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import { describeError, toStoredText } from '../../execution/background/index.ts'
 import {
@@ -68,6 +69,9 @@ export const CANNOT_CONTINUE = 'This release cannot continue the run. '
 
 const GUARD_IT = 'Guard the change with `w.since`, or keep the old code until its runs have ended'
 
+// A replay would repeat the rejection in every process that claims the run, and in the check at startup.
+const watchRejections = rejectionWatcher(() => currentContext()?.workflowScope?.onUnhandled)
+
 /** The promise of a step, which notices whether the function uses it. */
 class StepPromise {
   readonly name: string
@@ -105,7 +109,10 @@ export class Replay {
   /** What the function has thrown, if that is its mistake. */
   thrown: unknown
   readonly #source: ReplaySource
-  readonly #scope: WorkflowScope = { step: undefined }
+  readonly #scope: WorkflowScope = {
+    step: undefined,
+    onUnhandled: (error) => this.#onUnhandled(error),
+  }
   readonly #open = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
   readonly #changes = new Map<string, boolean>()
@@ -228,10 +235,17 @@ export class Replay {
     )
   }
 
-  /** A tick that a microtask has queued runs when no microtask is left, so the function is then waiting. */
+  /** The function may still await a helper whose step has failed. Any other error is a bug, even if the run has moved on. */
+  #onUnhandled(error: unknown): boolean {
+    if (this.#failedSteps.has(error) || this.ending?.kind === 'aborted') return false
+    if (this.problem !== undefined) return false
+    this.reportMistake(`A helper that the function has not awaited threw ${describeError(error)}`)
+    return true
+  }
+
   async #runUntilBlocked(): Promise<void> {
-    await Promise.resolve()
-    await new Promise((resolve) => process.nextTick(resolve))
+    watchRejections()
+    await drainMicrotasks()
     this.#isRunning = false
     const dropped = this.#newPromises.find(({ isAwaited }) => !isAwaited)
     this.#newPromises = []

@@ -21,19 +21,22 @@ import type { AttemptOptions } from '../jobs/index.ts'
 import type { Journal, Notice } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { Plan } from './planner.ts'
+import { workflowValues } from './values.ts'
 
 /** The reporter of one attempt. */
 export class RunReporter {
   readonly #options: AttemptOptions
   readonly #workflow: string
   readonly #id: string
+  readonly #cycleOf: () => number
   readonly #parent: Trace | undefined
   readonly #context: OperationContext
 
-  constructor(options: AttemptOptions, workflow: Workflow) {
+  constructor(options: AttemptOptions, workflow: Workflow, cycleOf: () => number) {
     const { serviceContext, claimed } = options
     const { traceparent, principal } = claimed.context
     this.#options = options
+    this.#cycleOf = cycleOf
     this.#workflow = workflow.name
     this.#id = claimed.runId ?? ''
     this.#parent = parseTraceparent(traceparent)
@@ -79,6 +82,7 @@ export class RunReporter {
     const workflowAttempt = {
       workflow,
       id: this.#id,
+      cycle: this.#cycleOf(),
       step,
       isCompensation,
       isCall: kind === 'call',
@@ -93,6 +97,8 @@ export class RunReporter {
     const outcome = await runInContext(context, () => work(workflowScope))
     if (outcome?.kind === 'error' && outcome.isFailure && kind !== 'call')
       runInContext(context, () => this.reportError(step, outcome.error))
+    if (outcome?.kind === 'mistake')
+      this.reportError(step, workflowValues.invalidValue(`Step '${step}': ${outcome.message}`))
     const attributes =
       outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
     span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
@@ -108,7 +114,9 @@ export class RunReporter {
     // A parked run is offered again and again.
     if (next.kind !== 'park' || next.reason === this.#options.claimed.error) return
     this.report({ change: 'stuck', detail: next.reason })
-    if (replay.thrown !== undefined) this.reportError(undefined, replay.thrown)
+    // The test kit fails a test on an error, and a mistake can be gone when the run is offered again.
+    if (replay.problem !== undefined && replay.misfit === undefined)
+      this.reportError(undefined, replay.thrown ?? workflowValues.invalidValue(replay.problem))
   }
 
   report({ change, entry, detail }: Notice): void {
@@ -118,7 +126,17 @@ export class RunReporter {
     const outline = kind !== undefined &&
       kind !== 'since' && { kind, target, compensation, isPivot }
     const { traceId } = this.#context.trace
-    onTelemetry({ type: 'workflow', ...subject, change, step, ...outline, detail, traceId })
+    const cycle = this.#cycleOf()
+    onTelemetry({
+      type: 'workflow',
+      ...subject,
+      change,
+      step,
+      ...outline,
+      ...(cycle > 0 && { cycle }),
+      detail,
+      traceId,
+    })
   }
 
   reportError(step: string | undefined, error: unknown): void {

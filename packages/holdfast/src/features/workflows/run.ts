@@ -13,6 +13,7 @@
  */
 import { Wakeup } from '../../base/async/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { devHooks } from '../../base/world/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { executeTransaction } from '../../execution/index.ts'
 import {
@@ -31,7 +32,13 @@ import type { WorkflowScope } from '../../telemetry/index.ts'
 import { type AttemptOptions, deriveKey, fence, isFenced, WriteRetrier } from '../jobs/index.ts'
 import { isChildMistake, lookAtChildren } from './children.ts'
 import type { Journal } from './journal.ts'
-import { type Action, type EndedAction, recordOutcome, type StepOutcome } from './outcomes.ts'
+import {
+  type Action,
+  type EndedAction,
+  recordInterruptions,
+  recordOutcome,
+  type StepOutcome,
+} from './outcomes.ts'
 import { OutputWriter } from './output-writer.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
 import { Replay, type ReplaySource } from './replay.ts'
@@ -105,7 +112,7 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#commits = claimed.commits
     this.#receivedMs = world.clock.monotonicMs()
     this.#source = { service, workflow, runId, principal: context.principal, input, version }
-    this.#reporter = new RunReporter(options, workflow)
+    this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(world)
     const output = new OutputWriter({
       serviceContext,
@@ -234,7 +241,7 @@ export class WorkflowAttempt implements WorkAttempt {
       isInTransaction: transaction !== undefined,
       mayCommit: claimed.parent?.mayUndo !== true,
     })
-    const retryingMs = (this.#hasActed ? null : claimed.retryingMs) ?? 0
+    const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
     const { due } = park(
       { retryingMs, jitter: planned.next.kind === 'park' ? this.#jitter() : 0 },
       '',
@@ -379,9 +386,12 @@ export class WorkflowAttempt implements WorkAttempt {
       // Above read committed, an event or a renewal during the transaction would be a serialization failure.
       if (hasSnapshot) await tx.queryAll([fence(lease, ['lock'])])
       delete scope.abortCode
+      // After a conflict at the commit, the function has gone on, and may have changed the variables that the step reads.
+      this.#replay ??= await Replay.of(this.#source, this.#journal)
+      const request = this.#replay.requests.get(action.request.name) ?? action.request
       let outcome: StepOutcome
       try {
-        outcome = await this.#execute(action, tx, context)
+        outcome = await this.#execute({ ...action, request }, tx, context)
       } finally {
         // The step may abort the run only if none of its statements fails.
         if (scope.abortCode !== undefined) await tx.sendDeferred()
@@ -425,6 +435,7 @@ export class WorkflowAttempt implements WorkAttempt {
     // The functions were declared for this workflow's contract and database.
     if (isCompensation) await request.compensate?.({ ...context, output } as never)
     const value = isCompensation ? undefined : await request.work(context as never)
+    await devHooks.afterStep?.()
     try {
       return { kind: 'ok', output: encodeResult(value, 'its result') }
     } catch (error) {
@@ -473,16 +484,4 @@ export class WorkflowAttempt implements WorkAttempt {
 
 function timeoutMsOf({ request }: Action): number {
   return 'timeoutMs' in request ? request.timeoutMs : 6 * TRANSACTION_MS
-}
-
-/** The worker that has left an attempt in flight may still be alive and send it later, so its outcome is unknown. */
-function recordInterruptions(journal: Journal): void {
-  for (const entry of journal.entries.filter(({ isInFlight }) => isInFlight)) {
-    const { compensating, sentAtMs } = entry
-    const effect =
-      compensating?.input === undefined
-        ? sentAtMs !== undefined && entry.wasRefused !== true && { mayHaveEffect: true }
-        : { compensating: { ...compensating, mayHaveEffect: true } }
-    journal.set(entry, { isInFlight: undefined, ...effect })
-  }
 }

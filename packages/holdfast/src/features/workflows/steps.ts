@@ -6,6 +6,7 @@
  *   A2. A key depends on no position and on no ID that a restore can change.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
+import { devHooks } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { toSchemaInput } from '../../model/serialization/index.ts'
@@ -155,6 +156,7 @@ export class StepAttempt {
         work(context as never),
         this.#abandoned.promise.then(() => (this.isAbandoned = true)),
       ])
+      await devHooks.afterStep?.()
     } finally {
       this.#isOver = true
       for (const cancel of this.#cancelTimers) cancel()
@@ -163,7 +165,8 @@ export class StepAttempt {
     // A function that returns after an abort may have stopped early. Its result then serves only its compensation.
     const mayBeUnfinished = this.canStop && this.#stops.size > 0 && !this.#stops.has('failed')
     if (this.isAbandoned || mayBeUnfinished) throw this.#stopError()
-    return outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value)
+    const outcome = outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value)
+    return outcome.kind === 'ok' ? { ...outcome, chunks: stream.count() } : outcome
   }
 
   #toError(thrown: unknown, mayHaveEffect: boolean): StepOutcome {
@@ -173,7 +176,7 @@ export class StepAttempt {
       reason === undefined
         ? !isTurnedAway(findDatabaseError(error) ?? error) && !isFenced(error)
         : reason === 'timeout'
-    return { kind: 'error', error, isFailure, mayHaveEffect }
+    return { kind: 'error', error, isFailure, mayHaveEffect, isHandover: reason === 'handover' }
   }
 
   #after(ms: number, callback: () => void): void {

@@ -8,6 +8,7 @@
  *   S3. A run that was woken after its worker last looked becomes ready instead of waiting. A timeout is not saved at all.
  *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
  */
+import { hash } from 'node:crypto'
 import {
   atMs,
   type Database,
@@ -40,6 +41,9 @@ interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
   readonly failures: number
   readonly since_ms: number | null
   readonly result: string | null
+  /** The input of the next cycle, if `version` is set. */
+  readonly input: string | null
+  readonly version: number | null
 }
 
 const TYPES: Readonly<Record<keyof Row, string>> = {
@@ -60,6 +64,8 @@ const TYPES: Readonly<Record<keyof Row, string>> = {
   failures: 'int',
   since_ms: 'float8',
   result: 'text',
+  input: 'text',
+  version: 'int',
 }
 
 // `Object.keys` loses the type of the keys.
@@ -92,11 +98,13 @@ const ARCHIVE = `
   select $1::uuid, name, entry::json from unnest($2::text[], $3::text[]) as given(name, entry)
   on conflict (run, name) do update set entry = excluded.entry`
 
+// W3 in `output-writer.ts`.
+const ASSERT_CHUNKS = `select hf.assert_job_held(count(*) >= $3::int) from hf.workflow_output where run = $1::uuid and step = $2`
+
 // Events that no wait ever takes must not fill up a run that never ends.
 const BEGIN_CYCLE = `
-  with steps as (delete from hf.workflow_step where run = $3::uuid), output as (delete from hf.workflow_output where run = $3::uuid),
-    events as (delete from hf.workflow_event where run = $3::uuid and received_at < ${inMs('(-$6::float8)')})
-  update hf.job set input = $4::text::json, version = $5 where (name, tenant, id) = ($1, $2, $3::uuid)`
+  with steps as (delete from hf.workflow_step where run = $1::uuid), output as (delete from hf.workflow_output where run = $1::uuid)
+  delete from hf.workflow_event where run = $1::uuid and received_at < ${inMs('(-$2::float8)')}`
 
 /** Returns the save of a journal, which it may mark as archived. */
 export function toSave(journal: Journal, options: SaveOptions): Save {
@@ -105,16 +113,17 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const statements: Statement[] = []
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
   const { header, takenEvents, restartedSteps, recentEntries } = journal
-  const write = (entries: readonly Entry[]): string =>
-    JSON.stringify({ ...header, entries, hasArchive: journal.hasArchive || undefined })
+  const write = (entries: readonly Entry[], digest?: string): string =>
+    JSON.stringify({ ...header, entries, digest, hasArchive: journal.hasArchive || undefined })
   let checkpoint = write(recentEntries)
+  for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
     checkpoint = JSON.stringify({
       cycle: header.cycle + 1,
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
     })
-    add(BEGIN_CYCLE, name, tenant, id, next.input.text ?? null, job.version, job.retentionMs)
+    add(BEGIN_CYCLE, id, job.retentionMs)
   } else if (checkpoint.length > CHECKPOINT_CHARS_MAX && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
     add(
@@ -124,7 +133,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       recentEntries.map((each) => JSON.stringify(each)),
     )
     journal.archive()
-    checkpoint = write([])
+    checkpoint = write([], hash('sha256', checkpoint, 'base64url'))
   }
   if (takenEvents.length > 0)
     add(
@@ -149,7 +158,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
 }
 
 /** A run that has begun precedes its account's backlog, unless it is failing. */
-function queueColumns(journal: Journal, { next, parked }: SaveOptions) {
+function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   const hasEnded = next.kind === 'finish' || next.kind === 'again'
   const [failing] = hasEnded
     ? []
@@ -157,11 +166,15 @@ function queueColumns(journal: Journal, { next, parked }: SaveOptions) {
   const columns = {
     wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : null,
     priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
-    has_advanced: journal.notices.some(({ change }) => /^step-comp/.test(change)),
+    has_advanced: journal.notices.some(({ change }) =>
+      ['step-completed', 'step-compensated'].includes(change),
+    ),
     error: failing === undefined ? null : `Step '${failing.name}': ${failing.setback.error}`,
     failures: failing?.setback.failures ?? 0,
     since_ms: failing?.setback.sinceMs ?? null,
     result: null,
+    input: next.kind === 'again' ? (next.input.text ?? null) : null,
+    version: next.kind === 'again' ? job.version : null,
   }
   if (next.kind === 'finish') {
     const error = journal.header.failure?.message ?? null
@@ -185,6 +198,7 @@ function assignmentsSql(given: (column: keyof Row) => string): string {
   const [next, sinceMs] = [given('next_status'), given('since_ms')]
   const isWoken = `${next} in ('scheduled', 'parked') and job.wakes <> ${given('seen_wakes')}`
   return `checkpoint = ${given('checkpoint')}::json, commits = ${given('commits')} + 1, result = ${given('result')}::json,
+    input = case when ${given('version')} is null then job.input else ${given('input')}::json end, version = coalesce(${given('version')}, job.version),
     error = ${given('error')}, failures = ${given('failures')},
     status = case when ${isWoken} then 'ready' else ${next} end, owner = case when ${next} = 'running' then job.owner end,
     wake_at = case when ${next} = 'running' then job.wake_at when ${next} = 'ready' or ${isWoken} then clock_timestamp()

@@ -5,6 +5,7 @@
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import { isHoldfastError } from '../../base/errors/index.ts'
+import { toDate } from '../../base/world/index.ts'
 import { describeError, StoredValues } from '../../execution/background/index.ts'
 import type { Job } from '../../model/index.ts'
 import { isPlainObject, serialize } from '../../model/serialization/index.ts'
@@ -63,8 +64,11 @@ function hasHiddenState(value: object): boolean {
 }
 
 function revive(_key: string, json: unknown): unknown {
+  // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.
+  if (Array.isArray(json)) return Array.from(json)
   if (!isPlainObject(json)) return json
-  if ('~date' in json) return new Date(String(json['~date']))
+  // oxlint-disable-next-line no-restricted-globals -- It parses a stored time, and reads no clock.
+  if ('~date' in json) return toDate(Date.parse(String(json['~date'])))
   if ('~bigint' in json) return BigInt(String(json['~bigint']))
   if ('~number' in json) return Number(json['~number'])
   if ('~undefined' in json) return undefined

@@ -36,7 +36,7 @@ export interface Records {
   readonly logs: LogRecord
   /** Changes of breakers and leaders. */
   readonly changes: TimedEvent
-  /** Calls with an unknown outcome, and stuck workflows. */
+  /** Calls with an unknown outcome, and stuck runs. */
   readonly failures: TimedEvent
   readonly counts: CountSlice
 }

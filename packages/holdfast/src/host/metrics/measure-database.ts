@@ -63,7 +63,6 @@ export async function measureDatabase(
       const objective = routes[index]?.objective?.name
       return objective === undefined ? row : Object.assign(row, { overdue: { objective, events } })
     }),
-    workflows: [],
     leases: leases.rows,
   }
 }

@@ -75,9 +75,7 @@ export interface DatabaseSnapshot {
    * describes the events that a broker delivered and the service has stored for a retry.
    */
   readonly outbox: readonly OutboxSnapshot[]
-  /** One entry for each declared workflow. */
-  readonly workflows: readonly WorkflowCounts[]
-  /** One entry for each declared or stored name. Unset if there is none. */
+  /** One entry for each declared or stored name, which is `workflow:NAME` for runs. Unset if there is none. */
   readonly jobs?: readonly (QueueCounts & { readonly job: string })[]
   /** The unexpired leases of all instances, at most 1,000. */
   readonly leases: readonly LeaseSnapshot[]
@@ -141,15 +139,6 @@ export interface OutboxSnapshot {
   readonly deadLetters: number
   /** Set if the subscription has a lag objective. Dead letters can be overdue too. */
   readonly overdue?: { readonly objective: string; readonly events: number }
-}
-
-/** The unfinished workflows with one name. If a service has 10,000 or more, these are lower bounds. */
-export interface WorkflowCounts {
-  readonly workflow: string
-  readonly running: number
-  readonly compensating: number
-  /** The workflows that keep failing or need an operator. They are not in the other two counts. */
-  readonly stuck: number
 }
 
 /** A lease that some instance holds. */

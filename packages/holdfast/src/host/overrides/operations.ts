@@ -84,7 +84,7 @@ async function set(call: OperationCall, features: readonly Feature[]): Promise<O
   const limits = readLimits(parameters, target)
   const forMs = readDuration(parameters, 'for') ?? Infinity
   // Any other target can hold back events, which cannot wait forever.
-  const mayLast = limits.pause === true && (target.kind === 'job' || target.kind === 'workflow')
+  const mayLast = limits.pause === true && target.kind === 'job'
   if (forMs === Infinity ? !mayLast : forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
     throw usage(
       "an override must expire: 'for' must be from 1s to 24h. Only a pause of a job, a schedule or a workflow can leave it out",
@@ -260,9 +260,7 @@ function findTarget(
     throw usage(`${target.name} cannot be overridden: ${target.refusal}`)
   for (const filter of ['tenant', 'caller'] as const)
     if (selector[filter] !== '' && !target.filters.includes(filter))
-      throw usage(
-        `${target.name} cannot be overridden for one ${filter}${target.kind === 'workflow' ? '. Override its calls instead' : ''}`,
-      )
+      throw usage(`${target.name} cannot be overridden for one ${filter}`)
   const caller = parameters.optionalText('caller') ?? 'public'
   const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]
   if (callers.includes(caller) || isAddress(caller)) return target

@@ -1,7 +1,6 @@
 /**
  * Converts values to and from JSON, and validates them against their schemas.
  */
-export { describeShape } from './describe-shape.ts'
 export { unstorable } from './encoder.ts'
 export { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
 export { holdsSecret, isSecretName } from './secrets.ts'

@@ -1,5 +1,5 @@
 /**
- * The outputs of a query that are not one JSON document: downloads (docs/build/files.md) and
+ * The outputs that are not one JSON document: downloads (docs/build/files.md) and
  * server-sent events (docs/build/live-updates.md).
  */
 import { type Duration, durationMs } from '../../base/time/index.ts'
@@ -7,9 +7,10 @@ import type { JobReference, JobSnapshot } from '../jobs/job-client.ts'
 import { assertKnownOptions, invalidDeclaration } from '../options.ts'
 import { type InputOf, type Schema, voidSchema } from '../schema.ts'
 import type { Sendable } from '../sendable.ts'
+import type { WorkflowReference } from '../workflows/workflow-client.ts'
 import { TRANSFER_MS_MAX } from './upload.ts'
 
-/** How the response of a query is streamed. */
+/** How the response of an operation is streamed. */
 export type Streaming =
   | {
       readonly kind: 'download'
@@ -18,7 +19,7 @@ export type Streaming =
     }
   | { readonly kind: 'events' }
 
-/** The result of `download` or `serverSentEvents`. `query` unwraps it. */
+/** The result of `download` or `serverSentEvents`. `query` and `command` unwrap it. */
 export interface StreamedOutput<
   Kind = Streaming['kind'],
   S extends Schema = Schema,
@@ -73,8 +74,10 @@ export interface Download<Context> {
 }
 
 /**
- * Declares the output of a query as server-sent events that match a schema. Its handler returns
- * `{ channel }` or `watchJob(…)`. The query needs a `GET` route, and other services cannot call it.
+ * Declares an output as server-sent events that match a schema. Other services cannot call the operation.
+ *
+ * A query needs a `GET` route, and its handler returns `{ channel }`, `watchJob(…)` or `watchWorkflow(…)`.
+ * A command returns `watchWorkflow(…)`. It needs an idempotency key, because a client reconnects by repeating it.
  *
  * @see https://html.spec.whatwg.org/multipage/server-sent-events.html
  */
@@ -95,8 +98,26 @@ export interface JobWatch<Event> {
   readonly toEvent: (snapshot: JobSnapshot<never>) => Event
 }
 
-/** What the handler of `serverSentEvents` returns. */
-export type EventSelection<Event = unknown> = { readonly channel: Channel } | JobWatch<Event>
+/** The result of `watchWorkflow` without a function. A command stores it as its response. */
+export interface WorkflowWatch<Chunk> {
+  readonly workflow: WorkflowReference<never, unknown, unknown, Chunk>
+  readonly id: string
+  readonly toEvent?: undefined
+}
+
+/** The result of `watchWorkflow` with a function. */
+export interface MappedWorkflowWatch<Event> {
+  readonly workflow: WorkflowReference
+  readonly id: string
+  readonly toEvent: (chunk: never) => Event
+}
+
+/** What the handler of a query with `serverSentEvents` returns. */
+export type EventSelection<Event = unknown> =
+  | { readonly channel: Channel }
+  | JobWatch<Event>
+  | WorkflowWatch<Event>
+  | MappedWorkflowWatch<Event>
 
 /**
  * Sends an event with the state of a job now and after it changes, and ends when the job does. States
@@ -110,7 +131,30 @@ export function watchJob<Result, const Event>(
   return { job, id, toEvent }
 }
 
-/** The type of the events that a query sends, or `never`. */
+/**
+ * Sends each chunk of a run's output as an event, from the first one on. A `reload` event tells the client to discard
+ * what it has, and the chunks then start again. The last event is `end`, with the run's status. Check `startedBy` first.
+ *
+ * @param toEvent - Only a query can pass it, because the repeat of a command does not run its handler.
+ */
+export function watchWorkflow<Chunk>(
+  workflow: WorkflowReference<never, unknown, unknown, Chunk>,
+  id: string,
+): WorkflowWatch<Chunk>
+export function watchWorkflow<Chunk, const Event>(
+  workflow: WorkflowReference<never, unknown, unknown, Chunk>,
+  id: string,
+  toEvent: (chunk: Chunk) => Event,
+): MappedWorkflowWatch<Event>
+export function watchWorkflow(
+  workflow: WorkflowReference,
+  id: string,
+  toEvent?: (chunk: never) => unknown,
+): EventSelection {
+  return toEvent === undefined ? { workflow, id } : { workflow, id, toEvent }
+}
+
+/** The type of the events that an operation sends, or `never`. */
 export type PushedEvent<Op> = Op extends { readonly output: StreamedOutput<'events', infer S> }
   ? Sendable<InputOf<S>>
   : never
@@ -118,11 +162,16 @@ export type PushedEvent<Op> = Op extends { readonly output: StreamedOutput<'even
 /** One function for each query with `serverSentEvents`, as in `push.notifications(userId, event)`. */
 export type Push<C> = {
   readonly [
-    K in keyof C & string as C[K] extends { readonly output: StreamedOutput<'events'> } ? K : never
+    K in keyof C & string as C[K] extends {
+      readonly kind: 'query'
+      readonly output: StreamedOutput<'events'>
+    }
+      ? K
+      : never
   ]: (channel: Channel, event: PushedEvent<C[K]>) => void
 }
 
-/** Returns the fields of a query for its declared output. */
+/** Returns the fields of an operation for its declared output. */
 export function unwrapOutput(output: Schema | StreamedOutput): {
   readonly output: Schema
   readonly streaming?: Streaming

@@ -11,8 +11,9 @@ export function isStreamed(operation: Operation): boolean {
 
 /** Says what an operation streams, if anything. */
 export function bodyStyleOf(operation: Operation): 'json' | 'upload' | 'download' | 'events' {
-  if (operation.kind === 'query') return operation.streaming?.kind ?? 'json'
-  return operation.kind === 'command' && operation.http?.upload !== undefined ? 'upload' : 'json'
+  if (operation.kind === 'event') return 'json'
+  const isUpload = operation.kind === 'command' && operation.http?.upload !== undefined
+  return operation.streaming?.kind ?? (isUpload ? 'upload' : 'json')
 }
 
 /** Lists what is wrong with the streamed operations of a service. */
@@ -22,22 +23,39 @@ export function findStreamingProblems(
 ): readonly string[] {
   return Object.values(operations).flatMap((operation) => {
     const problem =
-      findOutputProblem(operation) ??
+      findOutputProblem(operation, operations) ??
       findRequestProblem(operation, operations, handlers[operation.name] ?? {})
     return problem === undefined ? [] : `${operation.name}: ${problem}`
   })
 }
 
-function findOutputProblem(operation: Operation): string | undefined {
-  if (operation.kind === 'command' && '~streaming' in operation.output)
-    return 'only a query can stream its output. Return an ID with which the client calls one'
-  if (operation.kind !== 'query' || operation.streaming === undefined) return undefined
+function findOutputProblem(
+  operation: Operation,
+  operations: Readonly<Record<string, Operation>>,
+): string | undefined {
+  if (operation.kind === 'event' || operation.streaming === undefined) return undefined
   const { http, streaming } = operation
   if (http === undefined || (http.status ?? 200) !== 200)
     return 'a streamed output needs an http.route with status 200'
-  return streaming.kind === 'events' && !http.route.startsWith('GET ')
-    ? 'server-sent events need a GET route'
+  if (operation.kind === 'query')
+    return streaming.kind === 'events' && !http.route.startsWith('GET ')
+      ? 'the server-sent events of a query need a GET route'
+      : undefined
+  if (streaming.kind === 'download')
+    return 'only a query can be a download. Return an ID with which the client calls one'
+  if (!operation.keyed)
+    return 'a command with server-sent events needs an idempotencyKey, because a client reconnects by repeating it'
+  if (http.upload !== undefined || http.form === true || http.webhook !== undefined)
+    return 'server-sent events cannot be combined with http.upload, http.form or http.webhook'
+  return hasCompensation(operation.name, operations)
+    ? 'a command with server-sent events cannot have a compensation'
     : undefined
+}
+
+function hasCompensation(name: string, operations: Readonly<Record<string, Operation>>): boolean {
+  return Object.values(operations).some(
+    (each) => each.kind === 'command' && each.compensates === name,
+  )
 }
 
 function findRequestProblem(
@@ -53,10 +71,7 @@ function findRequestProblem(
     return 'http.upload needs a command with POST, PUT or PATCH'
   if (http.form === true || http.webhook !== undefined)
     return 'http.upload cannot be combined with http.form or http.webhook'
-  if (
-    Object.values(operations).some((each) => each.kind === 'command' && each.compensates === name)
-  )
-    return 'an upload cannot have a compensation'
+  if (hasCompensation(name, operations)) return 'an upload cannot have a compensation'
   if (!('readsFiles' in handler)) return 'the handler of an upload must be withUpload(prepare, run)'
   const problem = findUploadProblem(http.upload)
   return problem && `http.upload: ${problem}`

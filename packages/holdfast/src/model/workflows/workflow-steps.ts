@@ -16,6 +16,11 @@ export interface CommandNeedsAnIdempotencyKey {
   readonly '~rule': 'CommandNeedsAnIdempotencyKey'
 }
 
+/** Nothing is undone once the pivot has succeeded. Remove `compensate` or `pivot`. */
+export interface PivotIsNeverCompensated {
+  readonly '~rule': 'PivotIsNeverCompensated'
+}
+
 /** A value as it comes back from a run's journal: JSON, with dates and bigints, and without methods. */
 export type Stored<T> = unknown extends T
   ? T
@@ -56,7 +61,7 @@ export interface PivotOption {
    * even after a cancellation or the timeout. Once it has succeeded, the run is never compensated.
    */
   readonly pivot: true
-  readonly compensate?: never
+  readonly compensate?: PivotIsNeverCompensated
 }
 
 /** The options of `step` and `transaction`. */
@@ -98,9 +103,9 @@ export interface CommandNeedsCompensateOrPivot<Op, Undo> {
 type Repeatable<Op> = EdgeOperation<Op> &
   (Op extends { readonly keyed: false } ? CommandNeedsAnIdempotencyKey : unknown)
 
-type CallArguments<Op, Undo> = Op extends { readonly kind: 'query' }
-  ? [options?: RetryOption]
-  : [options: RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)]
+type CallStepOptions<Op, Undo> = Op extends { readonly kind: 'query' }
+  ? RetryOption
+  : RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)
 
 /** A workflow or a job of the same service. */
 type Child<Input, Result> = WorkflowReference<Input, Result> & JobReference<Input, Result>
@@ -182,7 +187,14 @@ export interface WorkflowSteps<
     name: string,
     operation: Repeatable<Op>,
     input: CallerInput<NoInfer<Op>>,
-    ...options: CallArguments<NoInfer<Op>, Undo>
+    options: CallStepOptions<NoInfer<Op>, Undo>,
+  ): Promise<CallerOutput<Op>>
+  /** Only a query needs no options. */
+  call<Op>(
+    name: string,
+    operation: EdgeOperation<Op> &
+      (Op extends { readonly kind: 'query' } ? unknown : CommandNeedsCompensateOrPivot<Op, never>),
+    input: CallerInput<NoInfer<Op>>,
   ): Promise<CallerOutput<Op>>
   /** Waits for a duration or until a time, at most 366 days ahead, by the database's clock. It holds no worker. */
   sleep(name: string, until: Duration | Date): Promise<void>

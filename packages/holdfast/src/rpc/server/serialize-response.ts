@@ -30,7 +30,7 @@ export interface EncodedResult {
   readonly status: number
   readonly body: string
   readonly isRefused: boolean
-  /** The result of a handler with a streamed output. `body` then has only the head. */
+  /** The result of a handler with a streamed output. `body` then has only the head, and what a command stores. */
   readonly streamed?: unknown
 }
 
@@ -70,8 +70,9 @@ export class ResultEncoder {
     const operation = this.#operation
     const code = this.isRefusal(result) ? result['~refusal'] : undefined
     if (code === undefined && (this.#created?.size ?? 0) > 0) throw unreturnedRefusalError()
-    if (code === undefined && operation.kind === 'query' && operation.streaming !== undefined) {
-      const body = ['', '', JSON.stringify(this.response.build(200))].join(SEPARATOR)
+    if (code === undefined && operation.streaming !== undefined) {
+      const stored = operation.kind === 'command' ? String(result) : ''
+      const body = ['', stored, JSON.stringify(this.response.build(200))].join(SEPARATOR)
       return { status: 200, body, isRefused: false, streamed: result }
     }
     const serialized = this.isRefusal(result)

@@ -10,6 +10,7 @@ import {
   edge,
   event as declareEvent,
   query,
+  on,
   workflow,
   scatterGather,
   service,
@@ -74,21 +75,18 @@ async function readNotes(tx: SqlExecutor, customer: string): Promise<string[]> {
 
 export const checkout = workflow(carts, database, {
   name: 'checkout',
-  state: Note,
+  input: Note,
   id: ({ note }) => note,
-  shardBy: ({ state }) => state.customer,
-  steps: (steps) =>
-    steps
-      .local('reserve', ({ tx, state }) => record(tx, state.customer, 'reserved'), {
-        compensate: ({ tx, state }) => record(tx, state.customer, 'released'),
-      })
-      .waitFor('payment', carts.paid, {
-        id: ({ note }) => note,
-        shardBy: ({ event }) => event.customer,
-        timeout: '1h',
-      })
-      .sleep('pause', '10ms')
-      .local('ship', ({ tx, state }) => record(tx, state.customer, 'shipped')),
+  shardBy: ({ input }) => input.customer,
+  events: { paid: on(carts.paid, ({ note }) => note, { shardBy: ({ event }) => event.customer }) },
+  async run(w, { customer }) {
+    await w.transaction('reserve', ({ tx }) => record(tx, customer, 'reserved'), {
+      compensate: ({ tx }) => record(tx, customer, 'released'),
+    })
+    if ((await w.wait('payment', 'paid', { timeout: '1h' })) === undefined) w.abort('unpaid')
+    await w.sleep('pause', '10ms')
+    await w.transaction('ship', ({ tx }) => record(tx, customer, 'shipped'))
+  },
 })
 
 export const cartsService = service(carts, database, {

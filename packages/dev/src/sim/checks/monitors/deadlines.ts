@@ -12,7 +12,7 @@
  *       That also holds once their trace has come back to the process, as a callback or misrouted.
  *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
  *       edge's deadline.
- *   D4. Operations that a workflow calls are not checked. A workflow continues the trace of the request
+ *   D4. The calls of a workflow are not checked. A workflow continues the trace of the request
  *       that started it, and outlives that request.
  *   D5. A call from a process to itself sets no deadline. It comes from a job, whose other calls
  *       have the same trace ID and are not caused by that request.
@@ -84,17 +84,16 @@ export class DeadlineMonitor implements Monitor {
     }
   }
 
-  /** Returns true if the calling service caches this operation, or calls it from a workflow. */
+  /** Returns true if the calling service caches this operation. */
   #isExempt(message: ObservedMessage): boolean {
     const [from, to] = [message.from.process.service, serviceOf(message)]
     return this.#systems.some((system) => {
       const name = findOperationByRoute(system, to, message.request)?.name
       const declared = findDeclaredEdges(system, from, to).flat()
-      const workflows = system.services.find((service) => service.name === from)?.workflows ?? []
-      return [
-        ...declared.filter(({ policy }) => policy.cache !== undefined),
-        ...workflows.flatMap(workflowOperations),
-      ].some(({ target, operation }) => target === to && operation.name === name)
+      return declared.some(
+        ({ target, operation, policy }) =>
+          policy.cache !== undefined && target === to && operation.name === name,
+      )
     })
   }
 }

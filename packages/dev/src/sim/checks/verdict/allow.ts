@@ -2,8 +2,7 @@
  * The `allow` option of a scenario: failures that are intended and must not be reported.
  */
 import { HoldfastError, type System } from 'holdfast/internal'
-import { listDeclaredSteps } from '../workflow-steps.ts'
-import { listHandlers } from '../operations.ts'
+import { handlerOf, listHandlers } from '../operations.ts'
 
 /** A handler failure that is intended. */
 export interface AllowedError {
@@ -107,14 +106,14 @@ export function validateAllow(
   if (key !== undefined) throw invalid(`has no option '${key}'`, `Use ${KEYS.join(', ')}.`)
   if (!errors.every(({ error }) => error instanceof RegExp))
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
-  const calls = listDeclaredSteps(system)
-    .filter(({ step }) => step.kind === 'call')
-    .map(({ name }) => name)
-  const step = allow.neverRefused?.find((each) => !calls.includes(each))
+  const workflows = system.services.flatMap(({ name, workflows: own }) =>
+    own.map((each) => `${name}:${each.name}/`),
+  )
+  const step = allow.neverRefused?.find((each) => !workflows.some((name) => each.startsWith(name)))
   if (step !== undefined)
     throw invalid(
-      `names the unknown workflow call '${step}'`,
-      `The calls are: ${calls.join(', ') || 'none'}.`,
+      `names the step '${step}' of an unknown workflow`,
+      `Use one of: ${workflows.map((name) => `${name}STEP`).join(', ') || 'none'}.`,
     )
   const operations = [
     ...listHandlers(system),
@@ -123,7 +122,8 @@ export function validateAllow(
   const hosts = [...system.services, ...system.external].map(({ name }) => name)
   const prefixes = [...hosts, ...Object.keys(programs)].map((name) => `${name} `)
   for (const name of [...errors.map(({ operation }) => operation), ...noResult]) {
-    if (operations.includes(name) || prefixes.some((each) => name.startsWith(each))) continue
+    if (operations.includes(handlerOf(name)) || prefixes.some((each) => name.startsWith(each)))
+      continue
     const known = [...new Set(operations), "'SERVICE METHOD /path'"].join(', ')
     throw invalid(`names the unknown operation '${name}'`, `Use one of: ${known}.`)
   }

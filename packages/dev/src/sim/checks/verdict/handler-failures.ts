@@ -23,8 +23,7 @@ import { kindOf } from '../../kernel/faults/coverage.ts'
 import type { Faults } from '../../kernel/faults/fault.ts'
 import { onNetworkAccess } from '../../node/sockets/network-access.ts'
 import { firstLine } from '../../kernel/process.ts'
-import { withoutIndexes } from '../workflow-steps.ts'
-import { listHandlers } from '../operations.ts'
+import { handlerOf, listHandlers } from '../operations.ts'
 import type { EngineLimits } from '../../database/engine-limit.ts'
 import { captureStack } from '../../kernel/stack.ts'
 import { type AllowOptions, isAllowed } from './allow.ts'
@@ -129,10 +128,9 @@ export class HandlerFailures {
   }
 
   #checkFailure(event: Extract<TelemetryEvent, { readonly type: 'error' }>): void {
-    const { service, traceId } = event
-    const operation = withoutIndexes(event.operation)
+    const { service, traceId, operation } = event
     // Invalid input is the caller's mistake, even if the schema threw while rejecting it.
-    if (!this.#operations.has(operation) || event.code === 'HF_INPUT_INVALID') return
+    if (!this.#operations.has(handlerOf(operation)) || event.code === 'HF_INPUT_INVALID') return
     const hadFailedCall = this.#takeFailedCall(`${service} ${traceId}`)
     const chain = causeChain(event.error)
     const external = this.#system.external.map(({ name }) => name)

@@ -1,7 +1,6 @@
 /**
  * Finds an effect of a workflow step that its compensation has left in place.
  */
-import {} from 'holdfast/internal'
 import { at, type Evidence, type Finding, isAccepted, lookAt, quote } from './evidence.ts'
 import type { Effect, History, Statement } from './history.ts'
 
@@ -52,13 +51,13 @@ export function findPartialCompensation(evidence: Evidence): Finding | undefined
 
 function listCompensated(history: History, evidence: Evidence): readonly CompensatedWorkflow[] {
   const { telemetry } = history
-  const ends = evidence.isCheckKnown
-    ? telemetry.filter(({ change }) => change === 'compensated')
-    : []
+  // The final checks can run before the response to a run's last commit has arrived.
+  const ended = evidence.isComplete ? /^compensat(?:ed|ing)$/ : /^compensated$/
+  const ends = telemetry.filter(({ change = '' }) => evidence.isCheckKnown && ended.test(change))
   return ends.map(({ workflow, id, traceId }) => {
     const own = telemetry.filter((each) => each.workflow === workflow && each.id === id)
     const turnUs = own.find(({ change }) => change === 'compensating')?.atUs ?? 0
-    const effects = listCheckedEffects(history, evidence, traceId, workflow)
+    const effects = listCheckedEffects(history, evidence, traceId)
     const findStep = ({ atUs }: Effect): string | undefined =>
       own.findLast((each) => each.change === 'step-started' && each.atUs <= atUs)?.step
     return {
@@ -66,7 +65,9 @@ function listCompensated(history: History, evidence: Evidence): readonly Compens
       undone: effects.filter(({ atUs }) => atUs >= turnUs),
       blame: (effect, outcome, ...others) => {
         const step = findStep(effect)
-        const hasRun = own.some((each) => each.change === 'step-compensated' && each.step === step)
+        const hasRun = own.some(
+          (each) => each.change === 'compensation-started' && each.step === step,
+        )
         const what = isStatement(effect)
           ? `committed ${quote(effect)}`
           : `sent ${effect.request} to ${effect.callee}${at(effect)}`
@@ -85,27 +86,12 @@ function listCheckedEffects(
   history: History,
   { isChecked, isCheckedCall }: Evidence,
   traceId: string | undefined,
-  workflow = '',
 ): readonly Effect[] {
-  // Each attempt of a step's job has a trace of its own.
-  const jobs = history.telemetry.filter(({ type }) => type === 'job')
-  const ids = new Set(
-    jobs
-      .filter(
-        (each) =>
-          each.traceId === traceId && each.job?.startsWith(stepJobName(workflow, '', false)),
-      )
-      .map(({ id }) => id),
-  )
-  const traces = new Set([
-    traceId,
-    ...jobs.flatMap((each) => (ids.has(each.id) && each.traceId) || []),
-  ])
   const calls = history.calls.filter(
-    (each) => traces.has(each.traceId) && isCheckedCall(each) && isAccepted(each),
+    (each) => each.traceId === traceId && isCheckedCall(each) && isAccepted(each),
   )
   return [
-    ...history.changes.filter((each) => traces.has(each.traceId) && isChecked(each)),
+    ...history.changes.filter((each) => each.traceId === traceId && isChecked(each)),
     // A compensation may repeat the call in order to learn its result.
     ...calls.filter(
       (call) =>

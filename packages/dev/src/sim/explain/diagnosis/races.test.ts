@@ -105,20 +105,18 @@ test('a reader is named if it passed a row whose transaction began earlier and c
   assert.equal(findLateTimestamp(compare(late, late)), undefined)
 })
 
-function explainWorkflowWith(job: string): readonly string[] | undefined {
+function explainWorkflowWith(traceId: string): readonly string[] | undefined {
   const workflow = { type: 'workflow', workflow: 'trip', id: 's', traceId: 'workflow' }
   const telemetry = [
     { ...workflow, atUs: 1, change: 'step-started', step: 'book' },
-    { type: 'job', job, id: 'j', atUs: 2, traceId: 'workflow' },
-    { type: 'job', job, id: 'j', atUs: 3, traceId: 'attempt' },
     { ...workflow, atUs: 20, change: 'compensating' },
     { ...workflow, atUs: 30, change: 'compensated' },
   ]
-  const failing = { ...toHistory([createUpdate(job, 10, { traceId: 'attempt' })]), telemetry }
+  const failing = { ...toHistory([createUpdate('trip/book', 10, { traceId })]), telemetry }
   return findMissingCompensation({ ...compare([], []), failing })?.places
 }
 
-test('the effects of the job of a step belong to its workflow, and those of other jobs do not', () => {
-  assert.deepEqual(explainWorkflowWith('trip/book'), ['trip/book'])
-  assert.equal(explainWorkflowWith('notify'), undefined)
+test('the effects in the trace of a run belong to its steps, and others do not', () => {
+  assert.deepEqual(explainWorkflowWith('workflow'), ['trip/book'])
+  assert.equal(explainWorkflowWith('other'), undefined)
 })

@@ -116,6 +116,8 @@ function findStatedPlace(
   if (advice !== undefined) return { text: advice, places: [subject] }
   if (edge !== undefined)
     return lookAt(`${edge}: it violated a built-in invariant that holds under any fault`, edge)
+  const workflow = kind === 'workflow' ? check.split(' ')[1] : undefined
+  if (workflow !== undefined) return lookAt(`workflow ${workflow}, as described above`, workflow)
   const logged = findLoggedError(steps, detail)
   if (logged !== undefined)
     return lookAt(`${logged.operation}: it logged ${logged.error}`, logged.operation)

@@ -9,7 +9,6 @@
  *   T3. A run without jobs is not changed.
  */
 import {
-  type ConnectionPool,
   currentContext,
   type Job,
   JOB_SIMULATOR_SQL,
@@ -20,8 +19,7 @@ import {
   type System,
   type TelemetryEvent,
 } from 'holdfast/internal'
-import { mustComplete } from '../../checks/workflow-steps.ts'
-import type { ServiceParts } from '../../cluster/cluster-feature.ts'
+import { type ServiceParts, wrapPools } from '../../cluster/cluster-feature.ts'
 import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { FaultKind, Faults } from '../../kernel/faults/fault.ts'
@@ -58,6 +56,8 @@ export interface JobTesterOptions {
   readonly scheduler: Scheduler
   readonly faults: Faults
   readonly allowed: readonly FaultKind[]
+  /** True if canceling a job could park the run that waits for it. */
+  readonly mustComplete: (service: string, job: string) => boolean
   /** Returns the database of a service, or all its shards. */
   readonly findDatabases: (service: string) => readonly DatabaseServer[]
 }
@@ -90,7 +90,7 @@ export class JobTester implements SimulatedFeature {
     // A schedule has one transaction, which the ordinary faults cover, and no handler can cancel it.
     this.#declared = options.system.services
       .flatMap(({ jobs }) => jobs)
-      .filter(({ schedule }) => schedule === undefined)
+      .filter(({ schedule, workflow }) => (schedule ?? workflow) === undefined)
   }
 
   get coverage(): readonly JobCommitCoverage[] {
@@ -111,25 +111,11 @@ export class JobTester implements SimulatedFeature {
 
   equip(parts: ServiceParts, worker: Incarnation): ServiceParts {
     if (parts.service.jobs.length === 0) return parts
-    const watch = (pool: ConnectionPool): ConnectionPool => ({
-      ...pool,
-      acquire: async (...args) => {
-        const observed = this.#byTrace.get(currentContext()?.trace.traceId ?? '')
-        if (observed !== undefined && currentContext()?.background?.kind === 'jobs')
-          await this.#beforeAccess(observed, worker)
-        return pool.acquire(...args)
-      },
+    return wrapPools(parts, () => {
+      const observed = this.#byTrace.get(currentContext()?.trace.traceId ?? '')
+      const isJob = observed !== undefined && currentContext()?.background?.kind === 'jobs'
+      return isJob ? this.#beforeAccess(observed, worker) : undefined
     })
-    const connections = watch(parts.connections)
-    const shards =
-      parts.shards &&
-      new Map(
-        [...parts.shards].map(([name, pool]) => [
-          name,
-          pool === parts.connections ? connections : watch(pool),
-        ]),
-      )
-    return { ...parts, connections, ...(shards && { shards }) }
   }
 
   onTelemetry(event: TelemetryEvent): void {
@@ -227,8 +213,9 @@ export class JobTester implements SimulatedFeature {
   }
 
   #explainExclusion(job: Job, name: JobCase): string | undefined {
-    const { system, allowed } = this.#options
-    if (name === 'cancel' && mustComplete(system, job)) return 'its workflow would need an operator'
+    const { mustComplete, allowed } = this.#options
+    if (name === 'cancel' && mustComplete(job.service, job.name))
+      return 'its workflow would need an operator'
     return allowed.includes(KINDS[name]) ? undefined : `\`faults\` does not include ${KINDS[name]}`
   }
 

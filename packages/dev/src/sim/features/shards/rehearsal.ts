@@ -17,7 +17,6 @@ import type { QueryRunner } from '../../database/execute.ts'
 import type { Inspect } from '../../database/lockstep/lockstep.ts'
 import type { Postgres, Query } from '../../database/postgres.ts'
 import type { QueryResult } from '../../database/transaction-state.ts'
-import { withoutIndexes } from '../../checks/workflow-steps.ts'
 import { findSender, findSenderLine, type Sender } from '../../database/statement-origin.ts'
 import {
   findReadTables,
@@ -160,7 +159,7 @@ export class Rehearsal {
 
   #report({ sender, scope }: Examined, verb: string, tables: readonly BucketTable[]): void {
     if (tables.length === 0) return
-    const operation = withoutIndexes(sender.context?.operation ?? this.#options.service)
+    const operation = sender.context?.operation ?? this.#options.service
     const names = tables.map(({ name }) => name.replaceAll('"', '')).join(' and ')
     const statement = sender.text.replaceAll(/\s+/g, ' ').trim().slice(0, STATEMENT_CHARS_MAX)
     const line = findSenderLine(sender)

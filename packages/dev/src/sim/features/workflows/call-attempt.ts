@@ -2,10 +2,10 @@
  * Observes and disturbs the requests of one attempt of a workflow's call or compensating call.
  *
  * The edge may send several requests in one attempt. A fault applies to all of them, so that it
- * reaches the workflow instead of being absorbed by the edge's retries.
+ * reaches the run instead of being absorbed by the edge's retries.
  */
 import {
-  type CallStep,
+  type EdgeOperation,
   readProblem,
   type WorkflowAttempt,
   type WireResponse,
@@ -13,10 +13,11 @@ import {
 import type { Interception, RequestControls } from '../../network/interception.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import { FAULTS, refuseWith, type TestedStep } from './cases.ts'
-import type { ObservedWorkflow } from './observed-workflow.ts'
+import type { ObservedRun } from './observed-run.ts'
 
-/** What the run knows about the idempotency key of a request. */
+/** What the simulator knows about the idempotency key of a request. */
 export interface KeyState {
+  readonly id: string
   /** True once any caller has sent the key, so that it may have taken effect. */
   isSent: boolean
   /** The forced business error that every request with the key receives. */
@@ -25,9 +26,10 @@ export interface KeyState {
 
 /** What an attempt belongs to. */
 export interface CallAttemptOptions {
-  readonly workflow: ObservedWorkflow
-  readonly tested: TestedStep
-  readonly step: CallStep
+  readonly run: ObservedRun
+  readonly step: TestedStep
+  /** The operation of the step, or of its compensation. */
+  readonly operation: EdgeOperation
   readonly attempt: WorkflowAttempt
   readonly worker: Incarnation
   readonly isExternal: boolean
@@ -46,21 +48,24 @@ export class CallAttempt {
 
   /** Returns the interception for one request of this attempt. */
   intercept(key: KeyState, { isMisrouted }: { readonly isMisrouted: boolean }): Interception {
-    const { workflow, attempt } = this.#options
+    const { run, attempt } = this.#options
+    const history = run.historyOf(attempt.cycle)
     let isHeld = false
     let isLate = false
     return {
       onSend: (controls) => {
+        const { target, operation } = this.#options.operation
+        run.check(history.onSent(attempt.step, `${target}.${operation.name}`, key.id))
         this.#mode ??= this.#chooseMode(key)
-        isHeld = this.#mode === 'hold' && !workflow.heldCalls.has(attempt.path)
+        isHeld = this.#mode === 'hold' && !run.heldCalls.has(attempt.step)
         this.#send(controls, key, isHeld)
       },
       onServe: () => {
-        isLate = !attempt.isCompensation && workflow.history.isCompensated(attempt.path)
+        isLate = !attempt.isCompensation && history.isCompensated(attempt.step)
       },
       onResponse: (response) => {
         if (isHeld && isLate)
-          workflow.context.coverage.record(this.#options.tested, 'overtaking-compensation')
+          run.context.coverage.record(this.#options.step, 'overtaking-compensation')
         if (!isMisrouted && this.#isSuccess(response)) this.#onSuccess(isLate)
         return this.#mode === 'lose-response' ? 'lose' : 'deliver'
       },
@@ -69,66 +74,62 @@ export class CallAttempt {
   }
 
   #onReceive(response: WireResponse): void {
-    const { workflow, tested, step, attempt } = this.#options
-    if (this.#isSuccess(response)) workflow.lostResponses.delete(attempt.path)
-    else if (!attempt.isCompensation && isRefusal(step, response))
-      workflow.context.coverage.record(tested, 'business-error')
+    const { run, step, attempt } = this.#options
+    if (this.#isSuccess(response)) run.lostResponses.delete(attempt.step)
+    else if (!attempt.isCompensation && isRefusal(this.#options.operation, response))
+      run.context.coverage.record(step, 'business-error')
   }
 
   #chooseMode(key: KeyState): Mode {
-    const { workflow, tested, step, attempt, worker } = this.#options
+    const { run, step, attempt, worker } = this.#options
     if (attempt.isCompensation) {
-      if (workflow.tryInject(tested, FAULTS.crashBeforeCompensation)) return 'crash-before'
-      if (workflow.tryInject(tested, FAULTS.crashAfterCompensation)) return 'crash-after'
-      return workflow.tryLoseResponses(tested, FAULTS.loseCompensationResponse, worker)
+      if (run.tryInject(step, FAULTS['compensation-crash-before'])) return 'crash-before'
+      if (run.tryInject(step, FAULTS['compensation-crash-after'])) return 'crash-after'
+      return run.tryLoseResponses(step, FAULTS['compensation-lost-response'], worker)
         ? 'lose-response'
         : 'deliver'
     }
-    if (step.phase === 'pivot' && !workflow.hasSentPivot) {
-      workflow.hasSentPivot = true
-      // A cancellation loses against a pivot that succeeds, so the step before the pivot could
+    if (step.isPivot === true && !run.hasSentPivot) {
+      run.hasSentPivot = true
+      // A cancellation loses against a pivot that succeeds, so a transaction before the pivot could
       // otherwise never be compensated.
-      if (workflow.cancellation !== undefined) return 'unreachable'
+      if (run.cancellation?.step.kind === 'transaction') return 'unreachable'
     }
     if (!key.isSent && key.refusal === undefined)
-      key.refusal = [...tested.refusals].find(([code]) =>
-        workflow.tryInject(tested, refuseWith(code)),
-      )?.[1]
-    if (workflow.tryInject(tested, FAULTS.cancel)) workflow.cancel(worker, tested)
-    if (workflow.tryInject(tested, FAULTS.holdCall)) return 'hold'
-    if (workflow.tryInject(tested, FAULTS.crashBefore)) return 'crash-before'
-    if (workflow.tryInject(tested, FAULTS.crashAfter)) return 'crash-after'
-    return workflow.tryLoseResponses(tested, FAULTS.loseResponse, worker)
-      ? 'lose-response'
-      : 'deliver'
+      key.refusal = [...step.refusals].find(([code]) => run.tryInject(step, refuseWith(code)))?.[1]
+    run.tryCancel(step, worker)
+    if (run.tryInject(step, FAULTS['overtaking-compensation'])) return 'hold'
+    if (run.tryInject(step, FAULTS['crash-before'])) return 'crash-before'
+    if (run.tryInject(step, FAULTS['crash-after'])) return 'crash-after'
+    return run.tryLoseResponses(step, FAULTS['lost-response'], worker) ? 'lose-response' : 'deliver'
   }
 
   #send(controls: RequestControls, key: KeyState, isHeld: boolean): void {
-    const { workflow, attempt } = this.#options
+    const { run, attempt } = this.#options
     if (key.refusal !== undefined) return controls.respond(key.refusal)
     if (this.#mode === 'crash-before') return this.#crash('crash-before')
     if (this.#mode === 'unreachable') return this.#afterCancellation(controls.refuseConnection)
     key.isSent = true
-    if (isHeld) workflow.heldCalls.set(attempt.path, controls.hold())
+    if (isHeld) run.heldCalls.set(attempt.step, controls.hold())
     else if (this.#mode !== 'hold') this.#afterCancellation(controls.send)
   }
 
-  /** Delays a request until the cancellation has committed, so that the workflow cannot outrun it. */
+  /** Delays a request until the cancellation has committed, so that the run cannot outrun it. */
   #afterCancellation(proceed: () => void): void {
-    const { workflow, worker } = this.#options
-    if (workflow.cancellation?.by === worker) void workflow.cancellation.done.then(proceed)
+    const { run, worker } = this.#options
+    if (run.cancellation?.by === worker) void run.cancellation.done.then(proceed)
     else proceed()
   }
 
   #crash(when: 'crash-before' | 'crash-after'): void {
-    const { workflow, tested, attempt, worker } = this.#options
-    workflow.crash(worker, tested, attempt.isCompensation ? `compensation-${when}` : when)
+    const { run, step, attempt, worker } = this.#options
+    run.crash(step, worker, attempt.isCompensation ? `compensation-${when}` : when)
   }
 
   /** An external service can report a business error with a 2xx status, which proves nothing. */
   #isSuccess({ status }: WireResponse): boolean {
-    const { step, attempt } = this.#options
-    const { operation } = (attempt.isCompensation && step.compensation?.operation) || step.operation
+    const { attempt } = this.#options
+    const { operation } = this.#options.operation
     const isAmbiguous = Object.values(operation.http?.errorStatus ?? {})
       .flat()
       .includes(status)
@@ -137,29 +138,29 @@ export class CallAttempt {
   }
 
   #onSuccess(isLate: boolean): void {
-    const { workflow, tested, step, attempt, worker, isExternal } = this.#options
-    const { path } = attempt
+    const { run, step, attempt, operation, worker, isExternal } = this.#options
+    const { step: name, cycle } = attempt
     const covered = attempt.isCompensation ? 'compensation-lost-response' : 'lost-response'
-    workflow.lostResponses.set(path, { step: tested, covered, by: worker })
+    run.lostResponses.set(name, { step, covered, by: worker })
     if (this.#mode === 'crash-after') this.#crash('crash-after')
     if (attempt.isCompensation) {
-      workflow.check(workflow.history.onCompensated(path))
-      workflow.heldCalls.get(path)?.()
+      run.check(run.historyOf(cycle).onCompensated(name))
+      run.heldCalls.get(name)?.()
       return
     }
-    if (step.operation.operation.kind === 'command') workflow.check(workflow.history.onEffect(path))
+    if (operation.operation.kind === 'command') run.check(run.historyOf(cycle).onEffect(name))
     // The idempotency monitor checks Holdfast services. After a `{ call, input }` compensation, a
     // late call rightly receives its stored response.
-    if (isLate && isExternal && step.compensation?.input === undefined) {
-      workflow.check({
+    if (isLate && isExternal && step.hasDeclaredCompensation) {
+      run.check({
         check: 'has no call that takes effect after its compensation',
-        detail: `compensated '${path}', and ${step.operation.target} accepted the late call afterward`,
+        detail: `compensated '${name}', and ${operation.target} accepted the late call afterward`,
       })
     }
   }
 }
 
-function isRefusal({ operation: { operation } }: CallStep, response: WireResponse): boolean {
+function isRefusal({ operation }: EdgeOperation, response: WireResponse): boolean {
   const statuses = Object.values(operation.http?.errorStatus ?? {}).flat()
   return statuses.includes(response.status) || readProblem(response)?.refusal !== undefined
 }

@@ -1,18 +1,29 @@
 /**
- * The test cases of each workflow step: which apply, and which faults force them.
+ * The test cases of a workflow's steps: which apply, which faults force them, and which a seed gets.
+ *
+ * A workflow declares no steps, so each seed learns them as its runs reach them, and numbers their cases in that order.
  *
  * Invariants:
- *   C1. The nth workflow of a run gets one case or none, which depends only on the seed and n.
- *   C2. Consecutive seeds give the nth workflow each case in turn, so a step that any workflow of the
- *       workload reaches gets all its cases within 1.5 times as many seeds as there are cases.
+ *   C1. The choice depends only on what happens in this seed, never on another seed.
+ *   C2. A seed forces every nth case, each in the first run that gets there and is not yet refused or canceled.
+ *   C3. Consecutive seeds shift that selection by one, and then double n, from 4 to 64. So later seeds reach
+ *       the later steps of a workload with few runs.
+ *   C4. The first four seeds leave out the cases that need two faults, since the others find the most bugs.
  */
-import type { System, WireResponse } from 'holdfast/internal'
+import {
+  type EdgeOperation,
+  edgeOperations,
+  stepGroupOf,
+  type System,
+  type TelemetryEvent,
+  type WireResponse,
+} from 'holdfast/internal'
 import type { FaultKind } from '../../kernel/faults/fault.ts'
-import type { AllowOptions } from '../../checks/verdict/allow.ts'
-import { allowedFaultKinds } from '../../cluster/rolling-deploy.ts'
 import { WORKFLOW_CASES, type WorkflowCase } from './coverage.ts'
-import { type DeclaredStep, listDeclaredSteps, mustComplete } from '../../checks/workflow-steps.ts'
-import { buildRefusals } from './refusals.ts'
+import type { Refusals } from './refusals.ts'
+
+/** What a run reports about itself or about one of its steps. */
+export type WorkflowEvent = Extract<TelemetryEvent, { readonly type: 'workflow' }>
 
 /** A fault at a step. `detail` follows the step in the fault's name. */
 export interface StepFault {
@@ -20,29 +31,21 @@ export interface StepFault {
   readonly detail: string
 }
 
-/** The faults that do not depend on the step. */
-export const FAULTS: Readonly<
-  Record<
-    | 'cancel'
-    | 'holdCall'
-    | 'loseResponse'
-    | 'crashBefore'
-    | 'crashAfter'
-    | 'loseCompensationResponse'
-    | 'crashBeforeCompensation'
-    | 'crashAfterCompensation',
-    StepFault
-  >
-> = {
+/** The fault that each case needs. That of a compensation also needs a cancellation. */
+export const FAULTS: Readonly<Record<WorkflowCase, StepFault>> = {
+  'business-error': { kind: 'workflow-refusal', detail: '' },
+  'lost-response': { kind: 'workflow-response-loss', detail: '' },
+  'crash-before': { kind: 'workflow-crash', detail: ' before' },
+  'crash-after': { kind: 'workflow-crash', detail: ' after' },
   cancel: { kind: 'workflow-cancel', detail: '' },
-  holdCall: { kind: 'workflow-late-call', detail: '' },
-  loseResponse: { kind: 'workflow-response-loss', detail: '' },
-  crashBefore: { kind: 'workflow-crash', detail: ' before' },
-  crashAfter: { kind: 'workflow-crash', detail: ' after' },
-  loseCompensationResponse: { kind: 'workflow-response-loss', detail: ' compensation' },
-  crashBeforeCompensation: { kind: 'workflow-crash', detail: ' before compensation' },
-  crashAfterCompensation: { kind: 'workflow-crash', detail: ' after compensation' },
+  compensation: { kind: 'workflow-cancel', detail: '' },
+  'overtaking-compensation': { kind: 'workflow-late-call', detail: '' },
+  'compensation-lost-response': { kind: 'workflow-response-loss', detail: ' compensation' },
+  'compensation-crash-before': { kind: 'workflow-crash', detail: ' before compensation' },
+  'compensation-crash-after': { kind: 'workflow-crash', detail: ' after compensation' },
 }
+
+const STRIDES = [4, 8, 16, 32, 64]
 
 /** Returns the fault that forces a business error. */
 export const refuseWith = (code: string): StepFault => ({
@@ -50,161 +53,133 @@ export const refuseWith = (code: string): StepFault => ({
   detail: ` ${code}`,
 })
 
-const FAULTS_BY_CASE: Readonly<Record<WorkflowCase, readonly StepFault[]>> = {
-  'business-error': [refuseWith('')],
-  'lost-response': [FAULTS.loseResponse],
-  'crash-before': [FAULTS.crashBefore],
-  'crash-after': [FAULTS.crashAfter],
-  compensation: [FAULTS.cancel],
-  'overtaking-compensation': [FAULTS.cancel, FAULTS.holdCall],
-  'compensation-lost-response': [FAULTS.cancel, FAULTS.loseCompensationResponse],
-  'compensation-crash-before': [FAULTS.cancel, FAULTS.crashBeforeCompensation],
-  'compensation-crash-after': [FAULTS.cancel, FAULTS.crashAfterCompensation],
-}
-
-/** A step with what the simulator can do to it. */
-export interface TestedStep extends DeclaredStep {
+/** A step of one run, with what the simulator can do to it. */
+export interface TestedStep extends Pick<WorkflowEvent, 'target' | 'compensation' | 'isPivot'> {
+  readonly kind: WorkflowEvent['kind']
+  /** Such as `orders:checkout`. */
+  readonly workflow: string
+  /** The step's name up to its first colon. */
+  readonly group: string
+  /** True for a call whose callee declares its compensation. */
+  readonly hasDeclaredCompensation: boolean
   /** The responses with which the step may be refused, by code. */
   readonly refusals: ReadonlyMap<string, WireResponse>
   /** The reason for each case that does not apply. */
   readonly exclusions: ReadonlyMap<WorkflowCase, string>
 }
 
-/** The steps of a system's workflows and their cases. It is the same for all seeds. */
-export interface WorkflowTests {
-  /** By name, such as `orders:checkout/reserve`. */
-  readonly steps: ReadonlyMap<string, TestedStep>
-  /** For each workflow, the faults of each case as `kind:target`. */
-  readonly cases: ReadonlyMap<string, readonly (readonly string[])[]>
+/** What decides which cases apply. */
+export interface CaseOptions {
+  /** All versions that are running. */
+  readonly systems: readonly System[]
+  readonly allowed: readonly FaultKind[]
+  readonly neverRefused: readonly string[]
+  readonly refusals: Refusals
 }
 
-/** The options of a simulation that decide which cases apply. */
-interface CaseOptions extends AllowOptions {
-  readonly faults?: readonly FaultKind[]
-}
-
-/** Works out the cases of all workflows. */
-export async function prepareWorkflowTests(
-  system: System,
+/** Describes the step that an event reports. `final` says why its run must not be canceled at this point. */
+export function learnStep(
+  { service, step = '', kind, target, compensation, isPivot, ...event }: WorkflowEvent,
+  final: string | undefined,
   options: CaseOptions,
-): Promise<WorkflowTests> {
-  const steps = await Promise.all(
-    listDeclaredSteps(system).map(async (declared): Promise<TestedStep> => {
-      const { step } = declared
-      const refusals = step.kind === 'call' ? await buildRefusals(step) : new Map()
-      const exclusions = WORKFLOW_CASES.flatMap((name) => {
-        const reason =
-          explainInapplicable(name, declared, system) ??
-          explainDisabled(name, { ...declared, refusals }, options)
-        return reason === undefined ? [] : [[name, reason] as const]
-      })
-      const isRefusable = exclusions.every(([name]) => name !== 'business-error')
-      return {
-        ...declared,
-        refusals: isRefusable ? refusals : new Map(),
-        exclusions: new Map(exclusions),
-      }
-    }),
-  )
-  const byWorkflow = Map.groupBy(steps, ({ workflowName }) => workflowName)
-  return {
-    steps: new Map(steps.map((step) => [step.name, step])),
-    cases: new Map(
-      [...byWorkflow].map(([name, own]) => [
-        name,
-        [
-          ...listCases(own),
-          ...listCancellations(
-            own.filter(({ workflow }) => !mustComplete(system, workflow)),
-            options,
-          ),
-        ],
-      ]),
-    ),
+): TestedStep {
+  const [workflow, group] = [`${service}:${event.workflow}`, stepGroupOf(step)]
+  const operation = findOperation(options.systems, service, target)
+  const refusals = options.refusals.get(target ?? '') ?? new Map()
+  const explain = (name: WorkflowCase): string | undefined => {
+    if (needsCancel(name) && isPivot === true) return 'the step is the pivot'
+    if (needsCancel(name) && final !== undefined) return final
+    if (name.includes('compensation') && compensation === undefined)
+      return 'the step has no compensation'
+    if (/business-error|overtaking/.test(name) && kind !== 'call') return 'the step is not a call'
+    if (name.includes('lost-response') && !/call|step|transaction/.test(kind ?? ''))
+      return 'the step only waits'
+    const missing = faultsOf(name).find((each) => !options.allowed.includes(each.kind))
+    if (missing !== undefined) return `\`faults\` does not include ${missing.kind}`
+    if (name !== 'business-error') return undefined
+    if (Object.keys(operation?.operation.refuses ?? {}).length === 0)
+      return 'the operation declares no business error'
+    if (options.neverRefused.includes(`${workflow}/${group}`))
+      return 'the step is listed in `allow.neverRefused`'
+    return refusals.size > 0
+      ? undefined
+      : 'no valid data could be generated for its business errors'
+  }
+  const exclusions = new Map<WorkflowCase, string>()
+  for (const name of WORKFLOW_CASES) {
+    const reason = explain(name)
+    if (reason !== undefined) exclusions.set(name, reason)
+  }
+  const undo = findOperation(options.systems, service, compensation)?.operation
+  const hasDeclaredCompensation = undo?.kind === 'command' && undo.compensates !== undefined
+  const facts = { workflow, group, kind, target, compensation, isPivot, hasDeclaredCompensation }
+  return { ...facts, exclusions, refusals: exclusions.has('business-error') ? new Map() : refusals }
+}
+
+/** Returns the operation with a name such as `stock.reserve` that a service may call. */
+export function findOperation(
+  systems: readonly System[],
+  service: string,
+  name: string | undefined,
+): EdgeOperation | undefined {
+  return systems
+    .flatMap(({ services }) => services.find((each) => each.name === service)?.uses ?? [])
+    .flatMap(edgeOperations)
+    .find(({ target, operation }) => `${target}.${operation.name}` === name)
+}
+
+/** Returns the name of a fault without its run, such as `workflow-crash:orders:checkout/pay after`. */
+export function nameFault({ workflow, group }: TestedStep, { kind, detail }: StepFault): string {
+  return `${kind}:${workflow}/${group}${detail}`
+}
+
+/** Hands out the cases of one workflow in one seed. */
+export class CasePicker {
+  readonly #stride: number
+  readonly #offset: number
+  readonly #known = new Set<string>()
+  /** The cases that this seed forces, and that no run has taken yet. */
+  readonly #open = new Set<string>()
+
+  constructor(seed: number) {
+    const turns = STRIDES.flatMap((stride) =>
+      Array.from({ length: stride }, (_, at) => [stride, at]),
+    )
+    const [stride = 1, offset = 0] = turns.at((seed - 1) % turns.length) ?? []
+    this.#stride = stride
+    this.#offset = offset
+  }
+
+  /** Returns the faults for a run that has reached a step. `chosen` are those that it already has. */
+  pick(step: TestedStep, chosen: readonly string[]): readonly string[] {
+    const cases = listCases(step).filter(({ length }) => length === 1 || this.#stride > 4)
+    for (const name of cases.map(String)) {
+      if (!this.#known.has(name) && this.#known.size % this.#stride === this.#offset)
+        this.#open.add(name)
+      this.#known.add(name)
+    }
+    const isEnded = chosen.some((each) => /^workflow-(?:refusal|cancel):/.test(each))
+    return (isEnded ? undefined : cases.find((each) => this.#open.delete(String(each)))) ?? []
   }
 }
 
-/** Returns the faults for the nth workflow of a run. Every third turn has none. */
-export function chooseFaults(
-  cases: readonly (readonly string[])[],
-  seed: number,
-  nth: number,
-): readonly string[] {
-  const turns = 3 * Math.ceil(cases.length / 2)
-  const turn = (seed + turns - 1 + Math.floor(spread(nth) * turns)) % turns
-  return turn % 3 === 2 ? [] : (cases[turn - Math.floor(turn / 3)] ?? [])
+function listCases(step: TestedStep): readonly (readonly string[])[] {
+  return WORKFLOW_CASES.filter((name) => !step.exclusions.has(name))
+    .flatMap((name) =>
+      name === 'business-error'
+        ? [...step.refusals.keys()].map((code) => [refuseWith(code)])
+        : [faultsOf(name)],
+    )
+    .map((faults) => faults.map((fault) => nameFault(step, fault)))
 }
 
-/** The van der Corput sequence 0, 1/2, 1/4, 3/4, …, which spaces any number of workflows evenly. */
-function spread(nth: number): number {
-  return nth === 0 ? 0 : ((nth % 2) + spread(Math.floor(nth / 2))) / 2
+function needsCancel(name: WorkflowCase): boolean {
+  return name === 'cancel' || name.includes('compensation')
 }
 
-/** Returns the name of a fault without its ordinal, such as `workflow-crash:orders:checkout/pay after`. */
-export function nameFault({ name }: DeclaredStep, { kind, detail }: StepFault): string {
-  return `${kind}:${name}${detail}`
-}
-
-/** Business errors come first, because they find the most bugs. */
-function listCases(steps: readonly TestedStep[]): readonly (readonly string[])[] {
-  return WORKFLOW_CASES.flatMap((name) =>
-    steps
-      .filter(({ exclusions }) => !exclusions.has(name))
-      .flatMap((step) =>
-        name === 'business-error'
-          ? [...step.refusals.keys()].map((code) => [nameFault(step, refuseWith(code))])
-          : [FAULTS_BY_CASE[name].map((fault) => nameFault(step, fault))],
-      ),
-  )
-}
-
-/** A local step without a compensation is canceled too, because the omission may be a mistake. */
-function listCancellations(
-  steps: readonly TestedStep[],
-  options: CaseOptions,
-): readonly (readonly string[])[] {
-  if (!allowedFaultKinds(options).includes(FAULTS.cancel.kind)) return []
-  return steps
-    .filter(({ step }) => step.kind === 'local' && step.phase === 'before-pivot')
-    .filter(({ step }) => step.compensation === undefined)
-    .map((step) => [nameFault(step, FAULTS.cancel)])
-}
-
-function needsRequest(name: WorkflowCase): boolean {
-  return /business-error|lost-response|overtaking/.test(name)
-}
-
-function explainInapplicable(
-  name: WorkflowCase,
-  { workflow, step }: DeclaredStep,
-  system: System,
-): string | undefined {
-  if (name.includes('compensation')) {
-    if (mustComplete(system, workflow)) return 'its parent would need an operator'
-    if (step.phase === 'pivot') return 'the step is the pivot'
-    if (step.phase === 'after-pivot') return 'the step is after the pivot'
-    if (step.compensation === undefined) return 'the step has no compensation'
-    if (step.kind === 'local' && workflow.steps.at(-1) === step)
-      return 'the step completes the workflow'
-  }
-  if (step.kind === 'local') return needsRequest(name) ? 'the step is local' : undefined
-  if (name === 'business-error' && Object.keys(step.operation.operation.refuses).length === 0)
-    return 'the operation declares no business error'
-  return undefined
-}
-
-function explainDisabled(
-  name: WorkflowCase,
-  step: Omit<TestedStep, 'exclusions'>,
-  options: CaseOptions,
-): string | undefined {
-  const allowed = allowedFaultKinds(options)
-  const missing = FAULTS_BY_CASE[name].find(({ kind }) => !allowed.includes(kind))
-  if (missing !== undefined) return `\`faults\` does not include ${missing.kind}`
-  if (name !== 'business-error') return undefined
-  if (options.allow?.neverRefused?.includes(step.name) === true)
-    return 'the step is listed in `allow.neverRefused`'
-  return step.refusals.size > 0
-    ? undefined
-    : 'no valid data could be generated for its business errors'
+function faultsOf(name: WorkflowCase): readonly StepFault[] {
+  const { kind } = FAULTS[name]
+  return needsCancel(name) && kind !== FAULTS.cancel.kind
+    ? [FAULTS.cancel, FAULTS[name]]
+    : [FAULTS[name]]
 }

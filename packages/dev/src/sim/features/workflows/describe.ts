@@ -5,7 +5,7 @@ import type { TraceStep } from '../../kernel/trace.ts'
 
 const WORKFLOW_FAULT = /^(workflow-[a-z-]+):([^/]+)\/([^ #]+) ?([^#]*)#\d+$/
 const WORKFLOW_EVENT =
-  /type=workflow workflow=(\S+) id=(.*?) change=(\S+) step=(\S+) detail=(.*) traceId=/s
+  /type=workflow workflow=(\S+) id=(.*?) change=(\S+) step=(\S+) .*?detail=(.*) traceId=/s
 
 /** Describes a fault that was directed at a workflow, or returns `undefined` for any other fault. */
 export function describeWorkflowFault(fault: string): string | undefined {
@@ -16,7 +16,7 @@ export function describeWorkflowFault(fault: string): string | undefined {
     case 'workflow-refusal':
       return `${step} received the business error ${detail}`
     case 'workflow-response-loss':
-      return `every response to one attempt of ${subject} was lost`
+      return `the result of one attempt of ${subject} was lost`
     case 'workflow-crash':
       return `the process crashed ${detail.split(' ', 1)[0]} ${subject}`
     case 'workflow-cancel':
@@ -48,7 +48,7 @@ export function summarizeWorkflow(
   const changes = steps.flatMap(({ kind, detail }) => {
     const [, workflow, id, change, step] =
       (kind === 'telemetry' && WORKFLOW_EVENT.exec(detail)) || []
-    return name.endsWith(`:${workflow}`) && change !== 'signal-unmatched'
+    return name.endsWith(`:${workflow}`) && !change?.startsWith('event-')
       ? [{ id, change, step }]
       : []
   })

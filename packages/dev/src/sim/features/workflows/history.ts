@@ -1,104 +1,138 @@
 /**
- * Checks the history of one workflow against the guarantees of docs/build/workflows.md.
+ * Checks the history of one cycle of a run against the guarantees of docs/build/workflows.md.
  *
  * Effects are taken from the responses that callees send, including those that never arrive, so the
- * checks do not rely on what the workflow believes.
+ * checks do not rely on what the run believes.
  *
  * Invariants:
  *   H1. The checks are conservative. A crash can lose a telemetry event, so a missing event never
  *       fails a check.
  */
-import type { DeclaredStep } from '../../checks/workflow-steps.ts'
+import type { TestedStep, WorkflowEvent } from './cases.ts'
 
-/** A broken guarantee. `check` follows the workflow's name, and `detail` follows its ID. */
+/** A broken guarantee. `check` follows the workflow's name, and `detail` follows the run's ID. */
 export interface WorkflowProblem {
   readonly check: string
   readonly detail: string
 }
 
-/** What is known about a step, or about one iteration of it. Times are sequence numbers. */
+/** What is known about a step. Times are sequence numbers. */
 interface StepHistory {
-  readonly path: string
-  readonly declared: DeclaredStep
+  readonly name: string
+  readonly tested: TestedStep
   readonly startedAt: number
+  /** The idempotency key of its requests, by operation. */
+  readonly keys: Map<string, string>
   completedAt: number
   hasEffect: boolean
   isCompensated: boolean
 }
 
 /** The errors that the same call will receive on every attempt, and that no fault can cause. */
-const HOPELESS =
-  /needs an operator: |\bHF_(?:IDEMPOTENCY_KEY_(?:MISMATCH|INVALID)|CALL_UNDECLARED)\b/
+const HOPELESS = /\bHF_(?:IDEMPOTENCY_KEY_(?:MISMATCH|INVALID)|CALL_UNDECLARED)\b/
 
-/** Returns a problem if a workflow that is stuck for this reason cannot continue by itself. */
-export function checkStuckReason(reason: string): WorkflowProblem | undefined {
-  if (!HOPELESS.test(reason)) return undefined
-  const advice = /^Step .* needs an operator: \S+ refused: /.test(reason)
-    ? '. Nothing is compensated after the pivot, so handle the error with `onRefused` or move the step before the pivot. If the error cannot occur, list the step in `allow.neverRefused`'
+/** Returns a problem if an event shows that its run cannot continue. During a deploy, the other release may continue it. */
+export function checkProgress(
+  { change, step, detail = '' }: WorkflowEvent,
+  isDeploying: boolean,
+): WorkflowProblem | undefined {
+  const check = 'ends completed or compensated'
+  if (change === 'step-failed' && HOPELESS.test(detail))
+    return { check, detail: `is stuck. Step '${step}' fails on every attempt: ${detail}` }
+  if (change !== 'stuck' || (isDeploying && !detail.includes('needs an operator'))) return undefined
+  const advice = /^Step .* needs an operator: \S+ refused: /.test(detail)
+    ? '. Nothing is compensated after the pivot, so catch the error or move the step before the pivot. If the error cannot occur, list the step in `allow.neverRefused`'
     : ''
-  return { check: 'ends completed or compensated', detail: `is stuck. ${reason}${advice}` }
+  return { check, detail: `is stuck. ${detail}${advice}` }
 }
 
-/** The observed history of one workflow. */
+/** The observed history of one cycle. */
 export class WorkflowHistory {
   readonly #steps = new Map<string, StepHistory>()
   #now = 0
   #pivot: string | undefined
   #isCompensating = false
 
+  get isCompensating(): boolean {
+    return this.#isCompensating
+  }
+
+  get hasPassedPivot(): boolean {
+    return this.#pivot !== undefined
+  }
+
+  find(name: string): TestedStep | undefined {
+    return this.#steps.get(name)?.tested
+  }
+
   /** True once the callee has confirmed the compensation of the step. */
-  isCompensated(path: string): boolean {
-    return this.#steps.get(path)?.isCompensated === true
+  isCompensated(name: string): boolean {
+    return this.#steps.get(name)?.isCompensated === true
   }
 
-  onStart(path: string, declared: DeclaredStep): void {
-    if (this.#steps.has(path)) return
+  onStart(name: string, tested: TestedStep): void {
     const initial = { completedAt: Infinity, hasEffect: false, isCompensated: false }
-    this.#steps.set(path, { path, declared, startedAt: ++this.#now, ...initial })
+    this.#steps.set(name, { name, tested, keys: new Map(), startedAt: ++this.#now, ...initial })
   }
 
-  /** The workflow has recorded the step's success. */
-  onCompleted(path: string): void {
-    const step = this.#steps.get(path)
-    if (step !== undefined) step.completedAt = ++this.#now
+  /** The run has sent a request for a call or for its compensation. */
+  onSent(name: string, operation: string, key: string): WorkflowProblem | undefined {
+    const keys = this.#steps.get(name)?.keys
+    const first = keys?.get(operation) ?? key
+    keys?.set(operation, first)
+    if (first === key) return undefined
+    return {
+      check: 'repeats each call with the same idempotency key',
+      detail: `sent ${operation} for '${name}' with the key ${first}, and then with ${key}`,
+    }
+  }
+
+  /** The run has recorded the step's success. */
+  onCompleted(name: string): WorkflowProblem | undefined {
+    const step = this.#steps.get(name)
+    if (step === undefined) return undefined
+    const isRepeated = step.tested.kind === 'transaction' && step.completedAt < Infinity
+    step.completedAt = ++this.#now
+    if (!isRepeated) return undefined
+    return { check: 'commits each transaction once', detail: `committed '${name}' twice` }
   }
 
   /** A callee has confirmed a command, or a local step has committed. */
-  onEffect(path: string): WorkflowProblem | undefined {
-    const step = this.#steps.get(path)
+  onEffect(name: string): WorkflowProblem | undefined {
+    const step = this.#steps.get(name)
     if (step === undefined) return undefined
     step.hasEffect = true
-    if (step.declared.step.phase === 'pivot') this.#pivot = path
+    if (step.tested.isPivot === true) this.#pivot = name
     return this.#checkPivot()
   }
 
-  /** The workflow has decided to compensate, or has started a compensation. */
+  /** The run has decided to compensate all of its steps. */
   onCompensating(): WorkflowProblem | undefined {
     this.#isCompensating = true
     return this.#checkPivot()
   }
 
   /** A callee has confirmed a compensation, or a local compensation has committed. */
-  onCompensated(path: string): WorkflowProblem | undefined {
-    const step = this.#steps.get(path)
+  onCompensated(name: string): WorkflowProblem | undefined {
+    const step = this.#steps.get(name)
     if (step === undefined || step.isCompensated) return undefined
     step.isCompensated = true
     const later = this.#listUncompensated().find(({ startedAt }) => startedAt > step.completedAt)
     return (
       later && {
         check: 'compensates its steps in reverse order',
-        detail: `compensated '${path}' before the later step '${later.path}'`,
+        detail: `compensated '${name}' before the later step '${later.name}'`,
       }
     )
   }
 
-  /** Call it once the workflow has finished and no request is in flight. */
+  /** Call it once the run has finished and no request is in flight. */
   checkFinished(): WorkflowProblem | undefined {
     const [step] = this.#isCompensating ? this.#listUncompensated() : []
     return (
       step && {
         check: 'compensates every call that took effect',
-        detail: `was compensated, but its call '${step.path}' took effect and was not undone`,
+        detail: `was compensated, but its call '${step.name}' took effect and was not undone`,
       }
     )
   }
@@ -113,7 +147,7 @@ export class WorkflowHistory {
 
   #listUncompensated(): readonly StepHistory[] {
     return [...this.#steps.values()].filter(
-      ({ declared: { step }, hasEffect, isCompensated }) =>
+      ({ tested: step, hasEffect, isCompensated }) =>
         step.kind === 'call' && step.compensation !== undefined && hasEffect && !isCompensated,
     )
   }

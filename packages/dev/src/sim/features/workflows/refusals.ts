@@ -11,7 +11,9 @@ import {
   type Schema,
   serializeRefusal,
   validate,
-  type CallStep,
+  type EdgeOperation,
+  edgeOperations,
+  type System,
   type WireResponse,
 } from 'holdfast/internal'
 
@@ -20,10 +22,23 @@ const libraryOptions = {
   unrepresentable: () => ({ type: 'string', format: 'date-time' }),
 }
 
-/** Returns a response for each business error of the step's operation, by code. */
-export async function buildRefusals({
-  operation: { target, operation },
-}: CallStep): Promise<ReadonlyMap<string, WireResponse>> {
+/** The response for each business error, by operation, such as `stock.reserve`, and then by code. */
+export type Refusals = ReadonlyMap<string, ReadonlyMap<string, WireResponse>>
+
+/** Builds the responses of all operations that a workflow may call. */
+export async function prepareRefusals({ services }: System): Promise<Refusals> {
+  const entries = services
+    .flatMap(({ workflows, uses }) => (workflows.length > 0 ? uses.flatMap(edgeOperations) : []))
+    .map(
+      async (each) => [`${each.target}.${each.operation.name}`, await buildRefusals(each)] as const,
+    )
+  return new Map(await Promise.all(entries))
+}
+
+async function buildRefusals({
+  target,
+  operation,
+}: EdgeOperation): Promise<ReadonlyMap<string, WireResponse>> {
   const entries = Object.entries(operation.refuses).map(async ([code, schema]) => {
     const found = await findValidData(schema)
     if (found === undefined) return []

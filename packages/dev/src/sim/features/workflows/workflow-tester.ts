@@ -1,107 +1,149 @@
 /**
- * Tests the workflows of one run: directs faults at their steps, checks their histories and counts the
- * coverage. `cases.ts` decides which faults each workflow gets.
+ * Tests the workflows of one seed: directs faults at their steps, checks the histories of their runs
+ * and counts the coverage. `cases.ts` decides which faults each run gets.
  *
  * Invariants:
  *   T1. A business error is forced only for a key that was never sent, and every later request with
  *       that key receives it too, as it would from the callee's inbox.
- *   T2. A workflow usually outlives the request that started it, so these faults are also injected after
- *       the fault phase. Each ends by itself, and only the first WORKFLOWS_MAX workflows of a name get any.
- *   T3. A run without workflows is not changed.
+ *   T2. A run usually outlives the request that started it, so these faults are also injected after
+ *       the fault phase. Each ends by itself.
+ *   T3. A system without workflows is not changed.
  */
-import { header, type WorkflowAttempt, type System, type TelemetryEvent } from 'holdfast/internal'
+import {
+  currentContext,
+  devHooks,
+  header,
+  HoldfastError,
+  ON_COMPENSATED,
+  openDatabase,
+  SIMULATED_CANCEL_SQL,
+  sleep,
+  type System,
+  type TelemetryEvent,
+  type WorkflowAttempt,
+} from 'holdfast/internal'
+import { findOperationByRoute } from '../../checks/operations.ts'
+import { type ServiceParts, wrapPools } from '../../cluster/cluster-feature.ts'
+import { createConnectionPool, type DatabaseServer } from '../../database/server.ts'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
+import { Incarnation } from '../../kernel/process.ts'
 import type { RoutedRequest } from '../../network/exchange.ts'
 import type { Interception } from '../../network/interception.ts'
-import { Incarnation } from '../../kernel/process.ts'
-import { findOperationByRoute } from '../../checks/operations.ts'
 import type { SimulatedFeature } from '../simulated-feature.ts'
 import { CallAttempt, type KeyState } from './call-attempt.ts'
-import { chooseFaults, FAULTS, type WorkflowTests, type TestedStep } from './cases.ts'
-import { WorkflowCoverageCounter, type WorkflowStepCoverage } from './coverage.ts'
 import {
-  type DeclaredStep,
-  listDeclaredSteps,
-  withoutIndexes,
-} from '../../checks/workflow-steps.ts'
-import { checkStuckReason, type WorkflowProblem } from './history.ts'
-import { ObservedWorkflow, type WorkflowRunContext } from './observed-workflow.ts'
+  type CaseOptions,
+  CasePicker,
+  FAULTS,
+  findOperation,
+  learnStep,
+  type TestedStep,
+  type WorkflowEvent,
+} from './cases.ts'
+import { type WorkflowCoverage, WorkflowCoverageCounter } from './coverage.ts'
+import { checkProgress, type WorkflowProblem } from './history.ts'
+import { ObservedRun, type RunContext, type RunIdentity } from './observed-run.ts'
 
-const WORKFLOWS_MAX = 16
+const CANCEL_REASON = 'Canceled by the simulator'
 
-const PARKED_BY_CRASHES = /^Its process stopped .* needs an operator/
+const IGNORED_CANCELLATION: WorkflowProblem = {
+  check: 'is compensated if it is canceled before its pivot',
+  detail: 'was canceled in time, but completed',
+}
 
-type WorkflowEvent = Extract<TelemetryEvent, { readonly type: 'workflow' }>
+/** The tester of each process that runs workflows. */
+const testers = new WeakMap<object, WorkflowTester>()
 
-/** The parts of a run that the tester uses. */
-export interface WorkflowTesterOptions extends Pick<
-  WorkflowRunContext,
-  'scheduler' | 'faults' | 'findDatabases'
-> {
+/** The parts of a simulation that the tester uses. */
+export interface WorkflowTesterOptions
+  extends CaseOptions, Pick<RunContext, 'scheduler' | 'faults'> {
   readonly seed: number
   readonly system: System
-  readonly previousVersion: System | undefined
-  readonly tests: WorkflowTests
+  /** Returns the database of a service, or all its shards. */
+  readonly findDatabases: (service: string) => readonly DatabaseServer[]
   readonly violate: (check: string, detail: string) => void
 }
 
-/** Tests the workflows of one run. */
+/** Tests the workflows of one seed. */
 export class WorkflowTester implements SimulatedFeature {
   readonly #options: WorkflowTesterOptions
-  readonly #context: WorkflowRunContext
-  readonly #workflows = new Map<string, ObservedWorkflow>()
-  readonly #counts = new Map<string, number>()
+  readonly #context: RunContext
+  readonly #runs = new Map<string, ObservedRun>()
+  readonly #workflows = new Map<string, { readonly picker: CasePicker; runs: number }>()
   readonly #keys = new Map<string, KeyState>()
   readonly #attempts = new WeakMap<WorkflowAttempt, CallAttempt>()
-  /** The workflows whose histories cannot be checked. */
-  readonly #uncheckedWorkflows: ReadonlySet<string>
+  /** The cancellation that is in progress in a process. */
+  readonly #canceling = new Map<Incarnation, Promise<unknown>>()
+  /** Crashes a run before its first statement after a transaction, in case that is what saves the journal. */
+  readonly #afterCommit = new Map<string, (worker: Incarnation) => boolean>()
+  readonly #mustComplete = new Set<string>()
   #hasLostCommits = false
   #isFinished = false
 
   constructor(options: WorkflowTesterOptions) {
     this.#options = options
-    this.#uncheckedWorkflows = findUncheckedWorkflows(options.system, options.previousVersion)
     this.#context = {
       ...options,
       coverage: new WorkflowCoverageCounter(),
       canInject: () => !this.#isFinished,
-      report: (workflow, problem) => {
-        const isReliable =
-          !this.#hasLostCommits && !this.#uncheckedWorkflows.has(workflow.identity.name)
-        if (isReliable) this.#report(workflow, problem)
-      },
+      cancel: (run, worker) => this.#cancel(run, worker),
+      report: (run, problem) => this.#report(run, this.#hasLostCommits ? undefined : problem),
     }
   }
 
-  get coverage(): readonly WorkflowStepCoverage[] {
-    return this.#context.coverage.report(this.#options.tests.steps.values())
+  get coverage(): readonly WorkflowCoverage[] {
+    return this.#options.system.services.flatMap(({ name, workflows }) =>
+      workflows.map((each) => this.#context.coverage.report(`${name}:${each.name}`)),
+    )
   }
 
-  /** A failover can make a workflow or a callee forget a step, so histories no longer prove anything. */
+  /** True if a run that cannot compensate has waited for this job, so a cancellation could park that run. */
+  mustComplete(service: string, job: string): boolean {
+    return this.#mustComplete.has(`${service} ${job}`)
+  }
+
+  equip(parts: ServiceParts, worker: Incarnation): ServiceParts {
+    if (parts.service.workflows.length === 0) return parts
+    testers.set(worker, this)
+    devHooks.afterStep ??= () => {
+      const current = currentExecutionContext()
+      return current instanceof Incarnation ? testers.get(current)?.afterStep(current) : undefined
+    }
+    return wrapPools(parts, () => {
+      const { operation, trace } = currentContext() ?? {}
+      const name = `${operation} ${trace?.traceId}`
+      const hasCrashed = this.#afterCommit.get(name)?.(worker)
+      this.#afterCommit.delete(name)
+      // The run must not outrun its crash or its cancellation.
+      return hasCrashed === true ? sleep(worker.world.timers, 1) : this.#canceling.get(worker)
+    })
+  }
+
+  /** A failover can make a run or a callee forget a step, so histories no longer prove anything. */
   onFailover(): void {
     this.#hasLostCommits = true
   }
 
-  /** Stops injecting faults and checks the finished workflows. Call it when the system is quiescent. */
+  /** Stops injecting faults and checks the finished runs. Call it when the system is quiescent. */
   finish(): void {
     this.#isFinished = true
-    const workflows = [...this.#workflows.values()].filter(({ isFinished }) => isFinished)
-    const failed = workflows.find(({ history }) => history.checkFinished() !== undefined)
-    failed?.check(failed.history.checkFinished())
+    for (const run of this.#runs.values())
+      if (run.isFinished) for (const each of run.histories.values()) run.check(each.checkFinished())
   }
 
   /** Decides what happens to a request. */
   intercept(routed: RoutedRequest): Interception | undefined {
-    if (this.#options.tests.steps.size === 0) return undefined
+    if (this.#options.refusals.size === 0) return undefined
     const { intended, request, from } = routed
     const operation = findOperationByRoute(this.#options.system, intended.service, request)
     if (operation === undefined) return undefined
-    const attempt = request.workflowAttempt
+    const attempt = request.workflowAttempt?.isCall === true ? request.workflowAttempt : undefined
     const sentKey = request.headers[header.key] ?? request.withheldHeaders?.[header.key]
     const name = `${intended.service}.${operation.name}`
-    const id = sentKey ?? (attempt && `${attempt.workflow} ${attempt.id} ${attempt.path}`)
+    const id =
+      sentKey ?? (attempt && `${attempt.workflow} ${attempt.id} ${attempt.cycle} ${attempt.step}`)
     if (id === undefined) return undefined
-    const key = this.#keys.get(`${name} ${id}`) ?? { isSent: false, refusal: undefined }
+    const key = this.#keys.get(`${name} ${id}`) ?? { id, isSent: false, refusal: undefined }
     this.#keys.set(`${name} ${id}`, key)
     const call = attempt && this.#findCallAttempt(attempt, from, name)
     if (call !== undefined)
@@ -114,126 +156,152 @@ export class WorkflowTester implements SimulatedFeature {
 
   /** Observes a telemetry event. Call it in the context of the code that reports it. */
   onTelemetry(event: TelemetryEvent): void {
-    if (event.type === 'workflow' && event.change !== 'signal-unmatched') this.#onChange(event)
+    if (event.type !== 'workflow' && event.type !== 'job') return
+    const worker = currentExecutionContext()
+    if (!(worker instanceof Incarnation)) return
+    if (event.type === 'workflow' && !event.change.startsWith('event-'))
+      this.#onChange(event, worker)
+    if (event.change !== (event.type === 'job' ? 'enqueued' : 'started')) return
+    // A parent is canceled once it has children, so that it has something to undo.
+    const { run, step } = this.#findStep(currentContext()?.workflowAttempt, worker) ?? {}
+    if (step?.kind === 'child' || step?.kind === 'fanOut') run?.tryCancel(step, worker)
   }
 
-  #findCallAttempt(
-    attempt: WorkflowAttempt,
-    worker: Incarnation,
-    operation: string,
-  ): CallAttempt | undefined {
-    const name = `${worker.process.service}:${attempt.workflow}`
-    const tested = this.#options.tests.steps.get(`${name}/${withoutIndexes(attempt.path)}`)
-    if (tested?.step.kind !== 'call') return undefined
-    const { step } = tested
-    const expected = attempt.isCompensation ? step.compensation?.operation : step.operation
-    // The previous version of a rolling deploy may call another operation in this step.
-    if (`${expected?.target}.${expected?.operation.name}` !== operation) return undefined
-    const workflow = this.#observe(name, attempt.id)
-    const isExternal = this.#options.system.external.some((each) => each.name === expected?.target)
+  /** Runs when the function of a step or a transaction has returned, before anything is saved. */
+  async afterStep(worker: Incarnation): Promise<void> {
+    const found = this.#findStep(currentContext()?.workflowAttempt, worker)
+    if (found === undefined) return
+    const { run, step, attempt } = found
+    const prefix = attempt.isCompensation ? 'compensation-' : ''
+    if (step.kind === 'step' && run.tryCrash(step, worker, `${prefix}crash-after`))
+      await sleep(worker.world.timers, 1)
+    if (!run.tryInject(step, FAULTS[`${prefix}lost-response`])) {
+      this.#afterCommit.set(
+        `${step.workflow} ${currentContext()?.trace.traceId}`,
+        (next) => next === worker && run.tryCrash(step, worker, `${prefix}crash-after`),
+      )
+      return
+    }
+    this.#context.coverage.record(step, `${prefix}lost-response`)
+    throw new HoldfastError('HF_JOB_INTERRUPTED', {
+      detail: `the simulator has failed this attempt of step '${attempt.step}' after its function returned`,
+    })
+  }
+
+  #findStep(attempt: WorkflowAttempt | undefined, { process }: Incarnation) {
+    const run = attempt && this.#runs.get(`${process.service}:${attempt.workflow} ${attempt.id}`)
+    const step = attempt && run?.historyOf(attempt.cycle).find(attempt.step)
+    return attempt && run && step && { attempt, run, step }
+  }
+
+  #findCallAttempt(attempt: WorkflowAttempt, worker: Incarnation, name: string) {
+    const found = this.#findStep(attempt, worker)
+    const operation = findOperation(this.#options.systems, worker.process.service, name)
+    if (found === undefined || operation === undefined) return undefined
+    const { external } = this.#options.system
+    const isExternal = external.some((each) => each.name === operation.target)
     const call =
-      this.#attempts.get(attempt) ??
-      new CallAttempt({ workflow, tested, step, attempt, worker, isExternal })
+      this.#attempts.get(attempt) ?? new CallAttempt({ ...found, operation, worker, isExternal })
     this.#attempts.set(attempt, call)
     return call
   }
 
-  #observe(name: string, id: string): ObservedWorkflow {
-    const known = this.#workflows.get(`${name} ${id}`)
-    if (known !== undefined) return known
-    const ordinal = this.#counts.get(name) ?? 0
-    this.#counts.set(name, ordinal + 1)
-    const cases = ordinal < WORKFLOWS_MAX ? (this.#options.tests.cases.get(name) ?? []) : []
-    const chosen = chooseFaults(cases, this.#options.seed, ordinal)
-    const workflow = new ObservedWorkflow({ name, id, ordinal }, chosen, this.#context)
-    this.#workflows.set(`${name} ${id}`, workflow)
-    return workflow
-  }
-
-  #onChange(event: WorkflowEvent): void {
-    const { change, id, step: path = '', detail = '' } = event
-    const name = `${event.service}:${event.workflow}`
-    // An ID can start again after its retention.
-    if (change === 'started' && this.#workflows.get(`${name} ${id}`)?.isFinished === true)
-      this.#workflows.delete(`${name} ${id}`)
-    const workflow = this.#observe(name, id)
-    if (change === 'stuck') this.#onStuck(workflow, event, detail)
-    if (change === 'step-failed') workflow.onAttemptFailed(path)
-    // A step that has no attempts left is not reported as failed.
-    if (change === 'compensating')
-      for (const each of workflow.lostResponses.keys()) workflow.onAttemptFailed(each)
-    // A parent can compensate a child that has completed.
-    if (change === 'compensating') workflow.isFinished = false
-    if (change === 'completed' || change === 'compensated') workflow.isFinished = true
-    if (change === 'compensating' || change === 'compensation-started' || change === 'compensated')
-      workflow.check(workflow.history.onCompensating())
-    const tested = this.#options.tests.steps.get(`${name}/${withoutIndexes(path)}`)
-    if (tested === undefined) return
-    if (change === 'step-started') {
-      this.#context.coverage.record(tested, 'attempt')
-      workflow.history.onStart(path, tested)
+  #onChange(event: WorkflowEvent, worker: Incarnation): void {
+    const { service, workflow, id, change, step: name = '', detail, cycle } = event
+    const { coverage } = this.#context
+    const [title, key] = [`${service}:${workflow}`, `${service}:${workflow} ${id}`]
+    const own = this.#workflows.get(title) ?? {
+      picker: new CasePicker(this.#options.seed),
+      runs: 0,
     }
-    if (change === 'step-completed') workflow.history.onCompleted(path)
-    if (change === 'step-compensated') this.#context.coverage.record(tested, 'compensation')
-    if (tested.step.kind === 'local') onLocalStep(workflow, tested, event)
+    this.#workflows.set(title, own)
+    // An ID can start again after its retention.
+    if (change === 'started' && this.#runs.get(key)?.isFinished === true) this.#runs.delete(key)
+    const run =
+      this.#runs.get(key) ??
+      new ObservedRun({ service, workflow, id, ordinal: own.runs++ }, this.#context)
+    this.#runs.set(key, run)
+    const history = run.historyOf(cycle)
+    this.#report(run.identity, checkProgress(event, this.#options.systems.length > 1))
+    if (change === 'step-failed' || change === 'step-delayed') run.onAttemptFailed(name)
+    if (change === 'compensating' && detail === CANCEL_REASON && run.cancellation !== undefined)
+      coverage.record(run.cancellation.step, 'cancel')
+    if (change === 'compensating' || change === 'compensated') run.check(history.onCompensating())
+    if (change === 'completed' && run.isCanceled) run.check(IGNORED_CANCELLATION)
+    // A parent can compensate a child that has completed.
+    if (/^comp(?:leted|ensated|ensating)$/.test(change)) run.isFinished = change !== 'compensating'
+    if ((change === 'completed' || change === 'repeated') && run.justCompleted !== undefined)
+      coverage.noteLast(run.justCompleted)
+    run.justCompleted = undefined
+    if (change === 'step-started' && history.find(name) === undefined) {
+      const final = this.#explainFinal(run, event)
+      const step = learnStep(event, final, this.#options)
+      if (final !== undefined) this.#mustComplete.add(`${service} ${step.target}`)
+      history.onStart(name, step)
+      run.chosen.push(...own.picker.pick(step, run.chosen))
+    }
+    const step = history.find(name)
+    if (step === undefined) return
+    if (change === 'step-started') coverage.record(step, 'attempt')
+    if (change === 'step-completed') run.check(history.onCompleted(name))
+    if (change === 'step-completed') run.justCompleted = step
+    if (change === 'step-compensated') coverage.record(step, 'compensation')
+    if (step.kind !== 'call') onLocalStep(run, step, event, worker)
   }
 
-  #onStuck(workflow: ObservedWorkflow, event: WorkflowEvent, reason: string): void {
-    if (PARKED_BY_CRASHES.test(reason) && workflow.retryAfterCrashes(event.service, event.workflow))
-      return
-    this.#report(workflow, checkStuckReason(reason))
+  /** Returns why a run cannot be canceled any longer. */
+  #explainFinal(
+    run: ObservedRun,
+    { service, workflow, cycle, step }: WorkflowEvent,
+  ): string | undefined {
+    const history = run.historyOf(cycle)
+    if (history.isCompensating || step === ON_COMPENSATED) return 'the run is already compensated'
+    if (history.hasPassedPivot) return 'the step is after the pivot'
+    const isAwaited = this.mustComplete(service, `workflow:${workflow}`)
+    return isAwaited ? 'its parent would need an operator' : undefined
   }
 
-  #report({ identity }: ObservedWorkflow, problem: WorkflowProblem | undefined): void {
+  /** Another fault can make the statement fail. The run then continues, and the case is not covered. */
+  async #cancel(run: ObservedRun, worker: Incarnation): Promise<void> {
+    const { service, workflow, id } = run.identity
+    const queries = this.#options.findDatabases(service).map(async (server) => {
+      const database = openDatabase(createConnectionPool(server, worker), worker.world)
+      const { rows } = await database.query(SIMULATED_CANCEL_SQL, [workflow, id, CANCEL_REASON])
+      run.isCanceled ||= rows.some(({ pivot }) => pivot === null)
+    })
+    const done = Promise.allSettled([...queries, this.#canceling.get(worker)])
+    this.#canceling.set(worker, done)
+    await done
+    if (this.#canceling.get(worker) === done) this.#canceling.delete(worker)
+  }
+
+  #report({ service, workflow, id }: RunIdentity, problem: WorkflowProblem | undefined): void {
     if (problem === undefined) return
-    const { name, id } = identity
-    this.#options.violate(`workflow ${name} ${problem.check}`, `workflow ${id} ${problem.detail}`)
+    const { check, detail } = problem
+    this.#options.violate(`workflow ${service}:${workflow} ${check}`, `run ${id} ${detail}`)
   }
 }
 
-/** A local step is reported before its transaction begins and after it has committed. */
+/** A step is reported as started before it runs, and as completed or compensated once that has been saved. */
 function onLocalStep(
-  workflow: ObservedWorkflow,
-  tested: TestedStep,
-  { change, step = '' }: WorkflowEvent,
+  run: ObservedRun,
+  step: TestedStep,
+  { change, step: name = '', cycle }: WorkflowEvent,
+  worker: Incarnation,
 ): void {
-  const worker = currentExecutionContext()
-  if (!(worker instanceof Incarnation)) return
-  if (change === 'step-started' && workflow.tryInject(tested, FAULTS.crashBefore))
-    workflow.crash(worker, tested, 'crash-before')
-  if (
-    change === 'compensation-started' &&
-    workflow.tryInject(tested, FAULTS.crashBeforeCompensation)
-  )
-    workflow.crash(worker, tested, 'compensation-crash-before')
+  if (change === 'step-started') {
+    // A cancellation would roll back the transaction that is about to begin.
+    if (/step|sleep|wait/.test(step.kind ?? '')) run.tryCancel(step, worker)
+    run.tryCrash(step, worker, 'crash-before')
+  }
+  if (change === 'compensation-started') run.tryCrash(step, worker, 'compensation-crash-before')
   if (change === 'step-completed') {
-    workflow.check(workflow.history.onEffect(step))
-    if (workflow.tryInject(tested, FAULTS.cancel)) workflow.cancel(worker, tested)
-    if (workflow.tryInject(tested, FAULTS.crashAfter)) workflow.crash(worker, tested, 'crash-after')
+    run.check(run.historyOf(cycle).onEffect(name))
+    run.tryCancel(step, worker)
+    run.tryCrash(step, worker, 'crash-after')
   }
   if (change === 'step-compensated') {
-    workflow.check(workflow.history.onCompensated(step))
-    if (workflow.tryInject(tested, FAULTS.crashAfterCompensation))
-      workflow.crash(worker, tested, 'compensation-crash-after')
+    run.check(run.historyOf(cycle).onCompensated(name))
+    run.tryCrash(step, worker, 'compensation-crash-after')
   }
-}
-
-/**
- * Returns the workflows in which the two versions of a rolling deploy have different steps, and those
- * that repeat. A crash can hide the end of a cycle, after which its steps are rightly not compensated.
- */
-function findUncheckedWorkflows(system: System, previous: System = system): ReadonlySet<string> {
-  const [now, before] = [listDeclaredSteps(system), listDeclaredSteps(previous)]
-  const unchecked = now.filter(
-    (step, index) =>
-      step.workflow.repeatWhile !== undefined || outline(step) !== outline(before[index]),
-  )
-  return new Set(unchecked.map(({ workflowName }) => workflowName))
-}
-
-function outline(declared: DeclaredStep | undefined): string {
-  if (declared === undefined) return ''
-  const { name, step } = declared
-  const undo = step.kind === 'call' ? step.compensation?.operation.operation.name : ''
-  return `${name} ${step.kind} ${step.phase} ${undo}`
 }

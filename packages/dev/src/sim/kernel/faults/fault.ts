@@ -302,10 +302,14 @@ export class Faults {
     return true
   }
 
+  /** Returns true if `only` lists the fault. */
+  isKept(name: string): boolean {
+    return this.#only !== undefined && (this.#only.has(name) || this.#only.has(shortHash(name)))
+  }
+
   /** Returns true unless `only` excludes the fault. `only` may list it by name or by hash. */
   #isPermitted(name: string): boolean {
-    const only = this.#only
-    if (only === undefined || only.has(name) || only.has(shortHash(name))) return true
+    if (this.#only === undefined || this.isKept(name)) return true
     this.#suppressed.add(name)
     return false
   }

@@ -16,6 +16,7 @@ import { syncBuiltinESMExports } from 'node:module'
 // The first import of this module opens the standard streams, which a simulated process must not do.
 // oxlint-disable-next-line import/no-unassigned-import -- as above.
 import 'node:process'
+import { installWorkflowTraps } from '../../../traps/index.ts'
 import { socketPatches } from '../sockets/patches.ts'
 import { deterministicIoPatches } from './deterministic-io.ts'
 import { measurementPatches } from './measurements.ts'
@@ -47,6 +48,7 @@ export function installGlobals(driverPatches: readonly Patch[] = []): () => void
   ]
   const restores = [
     ...patches.map(applyPatch),
+    installWorkflowTraps(),
     installUnhandledErrorListeners(),
     removeProgramGlobals,
   ]

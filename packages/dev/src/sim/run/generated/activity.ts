@@ -24,7 +24,7 @@ import { parseBody } from '../../requests/reply.ts'
 import type { RunControls, RunObserver } from '../driver.ts'
 import type { Call, Commit, Disturbance } from './disturbance.ts'
 
-const STUCK_REPORTS_MIN = 3
+const STUCK_FAILURES_MIN = 7
 
 /** What happened during one request, or one group of requests. */
 export class Activity {
@@ -55,14 +55,13 @@ export class Activity {
     return new Set(events.map(({ workflow, id }) => `${workflow} ${id}`)).size
   }
 
-  /** Why a compensation keeps failing, if its workflow has repeatedly reported itself as stuck. */
+  /** Why a compensation keeps failing. */
   get stuckReason(): string | undefined {
-    const stuck = this.workflowEvents.filter(({ change }) => change === 'stuck')
-    const isStuck =
-      this.compensations > 0 &&
-      stuck.length >= STUCK_REPORTS_MIN &&
-      this.workflowEvents.at(-1) === stuck.at(-1)
-    return isStuck ? stuck.at(-1)?.detail : undefined
+    const last = this.workflowEvents
+      .filter(({ change }) => !change.endsWith('-started'))
+      .slice(-STUCK_FAILURES_MIN)
+    const isStuck = this.compensations > 0 && last.every(({ change }) => change === 'step-failed')
+    return isStuck ? last.at(-1)?.detail : undefined
   }
 
   /** True if there were workflows, and each of them both started and was compensated. */

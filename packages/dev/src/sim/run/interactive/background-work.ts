@@ -70,7 +70,8 @@ export class BackgroundWork {
     const name = `${event.type} ${event.type === 'job' ? event.job : event.workflow} ${event.id}`
     if (event.change === 'step-failed') this.#retrying.set(name, `a step (${event.detail})`)
     else if (event.change === 'retrying') this.#retrying.set(name, `its function (${event.detail})`)
-    else this.#retrying.delete(name)
+    // An open circuit breaker delays the next attempt of a step that is still failing.
+    else if (!/-(?:started|delayed)$/.test(event.change)) this.#retrying.delete(name)
   }
 
   /** Waits until nothing is running, due or about to be retried. @throws after `SETTLE_US_MAX` */

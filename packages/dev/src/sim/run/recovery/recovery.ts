@@ -22,7 +22,7 @@ import type { Scheduler } from '../../kernel/scheduler.ts'
 /** Limits the events, because code that retries without a delay would never finish. */
 const EVENTS_MAX = 200_000
 
-/** Enough for a workflow that retries every few minutes until its default timeout of 24 hours. */
+/** Enough for a workflow that retries every few minutes for 24 hours. */
 const TIMER_WAITS_DEFAULT = 1_000
 
 /**

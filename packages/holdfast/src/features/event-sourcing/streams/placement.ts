@@ -31,7 +31,7 @@ export function assertInBucket({ shards, bucket, database }: StreamScope, key: S
     })
   }
   const placed = placeStream(shards, key).bucket
-  // A workflow from before sharding has no bucket. Nothing moves until it has one.
+  // A job or a run from before sharding has no bucket. Nothing moves until it has one.
   if (bucket === undefined || placed === bucket) return
   throw new HoldfastError('HF_STREAM_INVALID', {
     detail: `${subject}: it is in bucket ${placed}, but the handler runs in bucket ${bucket}`,

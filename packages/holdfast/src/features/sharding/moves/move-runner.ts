@@ -1,19 +1,27 @@
 /**
- * Runs the workflow of one move in this process, and reports its progress.
+ * Runs the steps of one move in this process, from the one that was started last, and reports its progress.
+ *
+ * Invariants:
+ *   R1. A step runs only after `hf.move` has recorded it. So either a revert or the cut-over starts first.
+ *   R2. A cut-over that has started is repeated until it has either succeeded or thrown `MoveAborted`.
  */
 import type { Database } from '../../../db/index.ts'
-import { type Code, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { type Code, isHoldfastError } from '../../../base/errors/index.ts'
 import { Wakeup } from '../../../base/async/index.ts'
-import { type CallOutcome } from '../../workflows/index.ts'
 import { sleep } from '../../../base/world/index.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
-import { ABORTED, moveWorkflow } from './move-workflow.ts'
 import { finishMove, type MoveProgress, saveHeartbeat } from './move-store.ts'
 import type { MoveStep, RunMoveOptions } from './move.ts'
 import { MoveSteps } from './steps.ts'
 
 const HEARTBEAT_MS = 1_000
+
+/** The delay before a retry grows by this much with each failure. */
+const RETRY_DELAY_MS = 200
+
+/** A step before the cut-over is tried this often. The move is then reverted. */
+const FAILURES_BEFORE_REVERT = 6
 
 /** A step that cannot be skipped is tried this often. The operator then resumes the move. */
 const FAILURES_MAX = 8
@@ -27,16 +35,15 @@ const PERMANENT_CODES: ReadonlySet<Code> = new Set([
   'HF_SHARD_MISMATCH',
 ])
 
-/** The step of each of the workflow's operations. */
-const STEPS = {
-  prepare: 'prepare',
-  copy: 'copy',
-  catchUp: 'catch-up',
-  verify: 'verify',
-  cutOver: 'cut-over',
-  cleanUp: 'clean-up',
-  undo: 'undo',
-} as const satisfies Record<keyof MoveSteps, MoveStep>
+const STEPS: Readonly<Record<MoveStep, { method: keyof MoveSteps; next?: MoveStep }>> = {
+  prepare: { method: 'prepare', next: 'copy' },
+  copy: { method: 'copy', next: 'catch-up' },
+  'catch-up': { method: 'catchUp', next: 'verify' },
+  verify: { method: 'verify', next: 'cut-over' },
+  'cut-over': { method: 'cutOver', next: 'clean-up' },
+  'clean-up': { method: 'cleanUp' },
+  undo: { method: 'undo' },
+}
 
 /** One mover's attempt to finish a move. */
 export class MoveRunner {
@@ -51,7 +58,7 @@ export class MoveRunner {
   /** Why the move is being reverted. It outlasts the errors of the undo step. */
   #cause: string | undefined
   #failures = 0
-  #cancelReason: string | undefined
+  #isReverting = false
   #isSuperseded = false
 
   constructor(
@@ -70,11 +77,15 @@ export class MoveRunner {
     this.#directory = run.directory
     this.#step = run.move.step
     this.#progress = { tablesTotal: run.tables.length, pauseMs: run.move.pauseMs }
-    this.#error = run.move.error?.split(UNDO_FAILED)[0]
+    this.#error = run.move.error
   }
 
-  /** @throws HF_DB_* if the directory or the source is unavailable. */
-  async run(): Promise<void> {
+  /**
+   * @param revertReason - Aborts a cut-over that has started, unless it has handed the buckets over.
+   * @throws HF_DB_* if the directory or the source is unavailable.
+   */
+  async run(revertReason?: string): Promise<void> {
+    this.#cause = revertReason
     const stop = new Wakeup()
     const state = { isRunning: true }
     const heartbeats = (async (): Promise<void> => {
@@ -86,7 +97,7 @@ export class MoveRunner {
       }
     })()
     try {
-      await this.#runWorkflow()
+      await this.#runSteps()
     } finally {
       state.isRunning = false
       stop.signal()
@@ -95,73 +106,64 @@ export class MoveRunner {
     await this.#heartbeat({ isLast: true })
   }
 
-  get #claim(): Parameters<typeof renewForegroundClaim>[1] {
-    return { workflow: moveWorkflow(), id: this.#run.move.id, owner: `mover/${this.#token}` }
-  }
-
   get #shouldStop(): boolean {
     return this.#isSuperseded || this.#options.signal?.aborted === true
   }
 
-  async #runWorkflow(): Promise<void> {
-    const { service, world } = this.#run
+  async #runSteps(): Promise<void> {
     while (!this.#shouldStop && this.#failures < FAILURES_MAX) {
-      const result = await runInForeground({
-        ...this.#claim,
-        service,
-        world,
-        database: this.#directory,
-        execute: (operation) => this.#execute(operation),
-        shouldYield: () => this.#shouldStop,
-      })
-      if (result === undefined || result.status === 'completed' || result.status === 'compensated')
-        return this.#finish()
       await this.#heartbeat()
-      if (this.#shouldStop) break
-      await sleep(world.timers, Math.min(Math.max(result.wakeInMs, 0), HEARTBEAT_MS))
-      await this.#heartbeat()
+      if (this.#isReverting && this.#step !== 'undo') {
+        this.#enter('undo')
+      } else if (await this.#attempt()) {
+        const { next } = STEPS[this.#step]
+        if (next === undefined) return this.#finish()
+        this.#enter(next)
+      } else if (this.#failures > 0 && !this.#shouldStop) {
+        await this.#heartbeat()
+        await sleep(this.#run.world.timers, this.#failures * RETRY_DELAY_MS)
+      }
     }
     return undefined
   }
 
-  /** Ends the move after its workflow, so that a crash in between leaves something to resume. */
+  #enter(step: MoveStep): void {
+    this.#step = step
+    this.#failures = 0
+    if (step === 'undo') this.#error = this.#cause
+  }
+
+  /** Runs the current step once, and returns whether it has succeeded. */
+  async #attempt(): Promise<boolean> {
+    try {
+      // A cut-over first finds out whether the buckets are sealed or handed over.
+      if (this.#step !== 'cut-over' || this.#isSuperseded) this.#throwIfStopped()
+      await this.#steps[STEPS[this.#step].method]()
+      this.#error = this.#step === 'undo' ? this.#cause : undefined
+      return true
+    } catch (error) {
+      this.#onFailure(error)
+      return false
+    }
+  }
+
+  #onFailure(error: unknown): void {
+    this.#failures += 1
+    if (error instanceof MoverStopped) return
+    const detail = describeError(error)
+    this.#error = this.#step === 'undo' ? this.#cause + UNDO_FAILED + detail : detail
+    const isHopeless = isPermanent(error) || this.#failures >= FAILURES_BEFORE_REVERT
+    const isFinal = error instanceof MoveAborted || (isHopeless && this.#step !== 'cut-over')
+    if (!isFinal || !this.#canRevert) return
+    this.#cause ??= detail
+    this.#enter('undo')
+  }
+
+  /** An undo completes the move if the buckets turn out to be handed over, so the source has the outcome. */
   async #finish(): Promise<void> {
     const { source, move } = this.#run
     const isCompleted = (await source.phase()) === 'completed'
     await finishMove(this.#directory, move.id, isCompleted ? 'completed' : 'reverted')
-  }
-
-  async #execute(operation: string): Promise<CallOutcome> {
-    // The workflow's contract has exactly these operations.
-    const name = operation as keyof MoveSteps
-    this.#step = STEPS[name]
-    try {
-      await this.#heartbeat()
-      if (name === 'undo')
-        this.#cause ??= this.#cancelReason ?? this.#error ?? 'its mover was interrupted too often'
-      // A cut-over first finds out whether the buckets are sealed or handed over.
-      if (name !== 'cutOver') this.#throwIfStopped()
-      await this.#steps[name]()
-      this.#failures = 0
-      this.#error = this.#cause
-      return { kind: 'ok', value: undefined }
-    } catch (error) {
-      return this.#toOutcome(error)
-    }
-  }
-
-  #toOutcome(error: unknown): CallOutcome {
-    const detail = describeError(error)
-    if (!(error instanceof MoverStopped))
-      this.#error = this.#cause === undefined ? detail : this.#cause + UNDO_FAILED + detail
-    const isFinal = error instanceof MoveAborted || isPermanent(error, this.#step)
-    if (isFinal && this.#canRevert)
-      return { kind: 'refused', refusal: { code: ABORTED, data: undefined } }
-    this.#failures += 1
-    const cause = isHoldfastError(error)
-      ? error
-      : new HoldfastError('HF_HANDLER_FAILED', { detail, cause: error })
-    return { kind: 'unknown', error: cause }
   }
 
   get #canRevert(): boolean {
@@ -170,8 +172,7 @@ export class MoveRunner {
 
   #throwIfStopped(): void {
     if (this.#shouldStop) throw new MoverStopped('the mover has stopped')
-    if (this.#cancelReason !== undefined && this.#canRevert)
-      throw new MoveAborted(this.#cancelReason)
+    if (this.#cause !== undefined && this.#canRevert) throw new MoveAborted(this.#cause)
   }
 
   #report({ pauseMs, ...progress }: MoveProgress): void {
@@ -188,12 +189,13 @@ export class MoveRunner {
     )
     this.#isSuperseded ||= move === undefined
     if (move === undefined) return
-    if (!isLast) this.#cancelReason ??= await renewForegroundClaim(this.#directory, this.#claim)
+    this.#isReverting ||= move.status === 'reverting'
+    if (this.#isReverting) this.#cause ??= move.error?.split(UNDO_FAILED)[0]
     this.#options.onProgress?.(move)
   }
 }
 
-/** True if a retry would fail again. A cut-over decides by itself whether it can still be reverted. */
-function isPermanent(error: unknown, step: MoveStep): boolean {
-  return isHoldfastError(error) && PERMANENT_CODES.has(error.code) && step !== 'cut-over'
+/** True if a retry would fail again. */
+function isPermanent(error: unknown): boolean {
+  return isHoldfastError(error) && PERMANENT_CODES.has(error.code)
 }

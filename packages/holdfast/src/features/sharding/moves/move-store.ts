@@ -123,7 +123,14 @@ export interface Heartbeat {
   readonly isLast: boolean
 }
 
-/** Returns the move, or `undefined` if another mover has taken over. */
+const STEP_ORDER = `array['prepare', 'copy', 'catch-up', 'verify', 'cut-over', 'clean-up', 'undo']`
+
+const HAS_MISSED_REVERT = `status in ('reverting', 'reverted') and $3 <> 'undo'`
+
+/**
+ * Returns the move, or `undefined` if another mover has taken over. A heartbeat that arrives late
+ * cannot take the step back, and only `undo` can follow a revert.
+ */
 export async function saveHeartbeat(
   directory: Executor,
   { id, token }: { readonly id: string; readonly token: number },
@@ -131,8 +138,10 @@ export async function saveHeartbeat(
 ): Promise<Move | undefined> {
   const [move] = await select(
     directory,
-    `update hf.move set step = $3, progress = progress || $4::text::jsonb,
-       error = case when $5::text is null and status in ('reverting', 'reverted') then error else $5 end,
+    `update hf.move set progress = progress || $4::text::jsonb,
+       step = case when array_position(${STEP_ORDER}, $3::text) < array_position(${STEP_ORDER}, step)
+         or ${HAS_MISSED_REVERT} then step else $3 end,
+       error = case when ${HAS_MISSED_REVERT} then error else $5 end,
        status = case when $3 = 'undo' and status = 'running' then 'reverting' else status end,
        heartbeat_at = case when not $6 then clock_timestamp() end
      where id = $1 and token = $2 returning ${AS_JSON}`,
@@ -141,12 +150,14 @@ export async function saveHeartbeat(
   return move
 }
 
-/** Records that an operator has asked to revert a move. */
-export async function markReverting(tx: Executor, id: string, reason: string): Promise<void> {
-  await tx.query(
-    `update hf.move set status = 'reverting', error = $2 where id = $1 and status = 'running'`,
+/** Records that an operator has asked to revert a move. Returns false if its cut-over started first. */
+export async function markReverting(tx: Executor, id: string, reason: string): Promise<boolean> {
+  const { rowCount } = await tx.query(
+    `update hf.move set status = 'reverting', error = case when status = 'running' then $2 else error end
+     where id = $1 and (status = 'reverting' or status = 'running' and step not in ('cut-over', 'clean-up'))`,
     [id, reason],
   )
+  return rowCount > 0
 }
 
 /** Ends a move and frees its buckets, unless it has already ended. */

@@ -2,13 +2,11 @@
  * Creates the mover, through which operators start, resume and revert moves.
  */
 import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/index.ts'
-import {} from '../../workflows/index.ts'
 import { randomHex } from '../../../base/world/index.ts'
 import { assertSameBuckets } from './declaration-check.ts'
 import { deleteLeftovers } from './delete-rows.ts'
 import { refusal } from './errors.ts'
 import { MoveRunner } from './move-runner.ts'
-import { moveWorkflow } from './move-workflow.ts'
 import { getMove, getScope, insertMove, listMoves, markReverting, takeToken } from './move-store.ts'
 import type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, RunMoveOptions } from './move.ts'
 import { Participant } from './participant.ts'
@@ -65,13 +63,16 @@ class ShardMover implements Mover {
       const conflicts = await insertMove(tx, { ...move, scope: scopeOf(service, sharding) })
       if (conflicts.length > 0) throw refusal(conflicts.join('; '))
       await tx.query(`select set_config('holdfast.bucket', '${SERVICE_BUCKET}', true)`)
-      await startWorkflow(tx, moveWorkflow(), { id })
       tx.beforeCommit(audit(request, to, `move ${id} from ${from}${purpose}`))
       return getMove(tx, id)
     })
   }
 
   async run(id: string, options: RunMoveOptions = {}): Promise<Move> {
+    return this.#run(id, options)
+  }
+
+  async #run(id: string, options: RunMoveOptions, revertReason?: string): Promise<Move> {
     const { directory, sharding } = this.#deployment
     const { service, world } = this.#options
     const move = await getMove(directory, id)
@@ -89,7 +90,8 @@ class ShardMover implements Mover {
       service,
       sharding,
       world,
-      move,
+      // The previous mover could start further steps until it lost its token.
+      move: await getMove(directory, id),
       directory,
       source: new Participant(from, move, token),
       target: new Participant(to, move, token),
@@ -97,7 +99,7 @@ class ShardMover implements Mover {
       tables: copiedTablesOf(scope, sharding),
       replicationUrl: from.replicationUrl,
     }
-    await new MoveRunner(run, token, options).run()
+    await new MoveRunner(run, token, options).run(revertReason)
     return this.get(id)
   }
 
@@ -123,14 +125,14 @@ class ShardMover implements Mover {
     const isInTime =
       found.finishedAt === undefined &&
       (await directory.transaction(SHORT, async (tx) => {
-        const result = await cancelWorkflow(tx, { name: moveWorkflow().name, id }, reason)
-        if (result !== 'canceled') return false
-        await markReverting(tx, id, reason)
+        if (!(await markReverting(tx, id, reason))) return false
         tx.beforeCommit(audit(by, to, `revert move ${id}`))
         return true
       }))
     // A cut-over that has begun decides the direction, so it has to end first.
-    const move = await (isInTime || found.finishedAt !== undefined ? this.get(id) : this.run(id))
+    const move = await (isInTime || found.finishedAt !== undefined
+      ? this.get(id)
+      : this.#run(id, {}, reason))
     if (move.status === 'reverting' || move.status === 'reverted') return move
     if (move.status === 'running')
       throw refusal(`move ${id} must finish before it can be reverted (${move.error ?? move.step})`)

@@ -1,6 +1,6 @@
 /**
  * The steps of a move. Each can be repeated, and continues from the phases that the shards record,
- * not from what the workflow remembers. So a directory that has lost its last commits does no harm.
+ * not from what the directory remembers. So a directory that has lost its last commits does no harm.
  */
 import { JOIN_MOVE_LOCK, type Transaction } from '../../../db/index.ts'
 import { isHoldfastError } from '../../../base/errors/index.ts'
@@ -123,7 +123,7 @@ export class MoveSteps {
     await source.change((tx) => source.enter(tx, 'reverted'))
   }
 
-  /** False if a cut-over has already begun, which the workflow can forget in a failover. */
+  /** False if a cut-over has already begun, which the directory can forget in a failover. */
   async #isCopying(): Promise<boolean> {
     const phase = await this.#run.source.phase()
     return phase !== 'sealed' && !isHandedOver(phase)

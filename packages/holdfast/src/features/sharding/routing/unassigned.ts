@@ -1,30 +1,31 @@
 /**
  * Makes the rows that Holdfast wrote before a service was sharded safe for a move.
  *
- * Workflows and events get their bucket from the declared shard keys. An inbox row holds only a hash of
+ * Jobs, runs and events get their bucket from the declared shard keys. An inbox row holds only a hash of
  * its input, so its bucket is unknown. It is copied to every shard that receives a bucket, and
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished workflow or job, a job's schedule, or an event that is ordered or
- *       cancelable, has no bucket.
+ *   U1. No move starts while an unfinished job, a retained run, a job's schedule, or an event that is ordered,
+ *       cancelable or kept for a run, has no bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
- *   U3. No move starts that would separate a child workflow from a parent that still needs it.
+ *   U3. No move starts that would separate a child from a parent that still needs it.
  */
 import { receivePrincipal } from '../../../execution/auth/index.ts'
 import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import type {
-  Principal,
-  Schema,
-  Service,
-  ShardKeyContext,
-  ShardKeyFunction,
+import {
+  eventSourcesOf,
+  type Principal,
+  type Schema,
+  type Service,
+  type ShardKeyContext,
+  type ShardKeyFunction,
+  WORKFLOW_JOB_PREFIX,
 } from '../../../model/index.ts'
 import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
 import { decodeValue } from '../../jobs/index.ts'
-import {} from '../../workflows/index.ts'
 import { validate } from '../../../model/serialization/index.ts'
 import { bucketOf } from './bucket.ts'
 import { type AssignMode, assignStreams } from './unassigned-streams.ts'
@@ -41,7 +42,7 @@ const SCAN = { timeoutMs: 3_600_000, readOnly: true }
 const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
 
 /**
- * Assigns old workflows, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
+ * Assigns old jobs, runs, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
  * a move copies anything. It can be repeated.
  *
  * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
@@ -69,7 +70,7 @@ export async function findUnassignedProblems(source: Source): Promise<readonly s
   }
 }
 
-/** Assigns old workflows, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
+/** Assigns old jobs, runs, events and streams to buckets. @throws the errors of `prepareUnassignedRows` */
 export async function assignBuckets(source: Source): Promise<void> {
   await assignAll(source, 'assign')
   // Their channels are hashes. A client that still needs one of them is told to reload.
@@ -79,20 +80,17 @@ export async function assignBuckets(source: Source): Promise<void> {
 const PASSES_MAX = 5
 
 const FIND_UNFINISHED = `
-  select from hf.workflow where ${IS_UNASSIGNED} and name = any($1::text[])
-  union all select from hf.job_schedule where ${IS_UNASSIGNED}
+  select from hf.job_schedule where ${IS_UNASSIGNED}
   union all select from hf.job where ${IS_UNASSIGNED} and expires_at is null limit 1`
 
 async function assignAll(source: Source, mode: AssignMode): Promise<void> {
-  // Until a workflow or a job has a bucket, what it starts and emits has none either.
+  // Until a run or a job has a bucket, what it starts and emits has none either.
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
-    await assignWorkflows(source, mode)
     await assignJobs(source, mode, JOB_SCHEDULES)
     await assignJobs(source, mode, JOBS)
-    const names = source.service.workflows.map(({ name }) => name)
     if (
       mode === 'check' ||
-      (await source.database.query(FIND_UNFINISHED, [names], TIMEOUT)).rowCount === 0
+      (await source.database.query(FIND_UNFINISHED, [], TIMEOUT)).rowCount === 0
     ) {
       await assignEvents(source, mode)
       await assignStreams(source.service, source.database, mode)
@@ -110,130 +108,69 @@ export async function syncUnassignedInbox(source: Database, target: Database): P
   await copyInbox(source, target, `state = 'cancelled'`)
 }
 
-interface WorkflowRow {
-  readonly name: string
-  readonly id: string
-  readonly status: string
-  readonly progress: Parameters<typeof decodeState>[1]
-  readonly principal: Principal | null
-  readonly signal: { readonly event: string; readonly payload: unknown } | null
-}
-
-type WorkflowWithParent = WorkflowRow & { readonly parent: WorkflowRow | null }
-
-const WORKFLOW_COLUMNS = `name, id, status, progress - 'steps' as progress, context->'principal' as principal,
-    signals->0 as signal`
-
-// A workflow that this release does not declare has finished, or the release would not have started.
-const SELECT_WORKFLOWS = `
-  select ${WORKFLOW_COLUMNS}, (select to_json(parent) from (select ${WORKFLOW_COLUMNS} from hf.workflow
-      where name = child.context->'parent'->>'name' and id = child.context->'parent'->>'id' and name = any($1::text[])
-        and hf.is_parent_open(child.context->'parent')) as parent) as parent
-  from hf.workflow as child where ${IS_UNASSIGNED} and name = any($1::text[]) and (name, id) > ($2, $3)
-  order by name, id limit ${PAGE_ROWS}`
-
-// The new token ends a run that has no fence. The workflow continues from its last checkpoint.
-const ASSIGN_WORKFLOWS = `
-  with given as (select * from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)),
-  entries as (update hf.audit as entry set bucket = given.bucket from given
-    where entry.kind = 'workflow' and entry.name = given.name and entry.item = given.id)
-  update hf.workflow set bucket = given.bucket, owner = null, is_ready = is_ready or owner is not null,
-    token = token + (owner is not null)::int, xid = pg_current_xact_id()
-  from given where workflow.name = given.name and workflow.id = given.id and workflow.${IS_UNASSIGNED}`
-
-// It needs its own snapshot, because `ASSIGN_WORKFLOWS` may have waited for a checkpoint that archived steps.
-const ASSIGN_STEPS = `
-  update hf.workflow_step as step set bucket = given.bucket
-  from unnest($1::text[], $2::text[], $3::int[]) as given(name, id, bucket)
-  where step.name = given.name and step.id = given.id and step.${IS_UNASSIGNED}`
-
-async function assignWorkflows({ service, database }: Source, mode: AssignMode): Promise<void> {
-  const names = service.workflows.map(({ name }) => name)
-  for (let after: readonly string[] = ['', '']; ;) {
-    const { rows } = await database.query<WorkflowWithParent>(
-      SELECT_WORKFLOWS,
-      [names, ...after],
-      TIMEOUT,
-    )
-    const last = rows.at(-1)
-    if (last === undefined) return
-    // The repair of a restored shard also assigns buckets, and this must not stop it.
-    if (mode === 'check') for (const row of rows) await verifyParentBucket(service, row)
-    const buckets = await Promise.all(rows.map((row) => bucketOfWorkflow(service, row)))
-    const params = [rows.map(({ name }) => name), rows.map(({ id }) => id), buckets]
-    const statements = [ASSIGN_WORKFLOWS, ASSIGN_STEPS].map((text) => ({ text, params }))
-    if (mode === 'assign') await database.transaction(TIMEOUT, (tx) => tx.queryAll(statements))
-    after = [last.name, last.id]
-  }
-}
-
-async function verifyParentBucket(service: Service, child: WorkflowWithParent): Promise<void> {
-  const { name, parent } = child
-  if (parent === null) return
-  if ((await bucketOfWorkflow(service, child)) === (await bucketOfWorkflow(service, parent))) return
-  throw new HoldfastError('HF_SHARD_MISMATCH', {
-    detail: `service '${service.name}' has a workflow '${name}' from before it was sharded, whose shard key differs from that of its parent '${parent.name}'`,
-    fix: 'Make their shardBy return the same key, or wait until the parent has finished.',
-  })
-}
-
-async function bucketOfWorkflow(service: Service, row: WorkflowRow): Promise<number> {
-  const workflow = service.workflows.find(({ name }) => name === row.name)
-  assert(workflow !== undefined, 'only declared workflows are selected')
-  const principal = row.principal ?? undefined
-  try {
-    if (row.status !== 'unmatched') {
-      const { value: state } = await decodeState(workflow, row.progress)
-      return evaluate(service, workflow.shardBy, { state, principal })
-    }
-    const subscription = service.subscriptions.find(
-      ({ event }) => `${event.contract}.${event.name}` === row.signal?.event,
-    )
-    const event = await parse(subscription?.event.payload, row.signal?.payload)
-    return evaluate(service, subscription?.shardBy, { event, principal })
-  } catch (cause) {
-    throw unassignedError(service, `a workflow '${row.name}'`, {
-      fix: 'Make its shardBy return a key for the stored state, or wait until the workflow is no longer retained.',
-      cause,
-    })
-  }
-}
-
 interface JobRow {
   readonly position: readonly string[]
   readonly name: string
+  readonly bucket: number
   readonly version: number
   readonly input: string | null
   readonly principal: Principal | null
-  readonly parentBucket: number | null
-  readonly isFinished: boolean
+  /** The first event of a run that has not started. */
+  readonly event?: { readonly type: string; readonly payload: string } | null
+  /** The run that still needs this job or run. */
+  readonly parent?: JobRow | null
+  readonly isFinished?: boolean
+  readonly isExpired?: boolean
 }
 
+const JOB_COLUMNS = `array[name, tenant, id::text] as position, name, bucket, version, input::text`
+
+// A run that has not started knows only the tenant of its events.
 const SELECT_JOBS = `
-  select array[name, tenant, id::text] as position, name, version, input::text, context->'principal' as principal,
-    (select bucket from hf.workflow where name = parent->>'name' and id = parent->>'id') as "parentBucket",
-    expires_at is not null as "isFinished"
-  from hf.job where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3::uuid)
+  select ${JOB_COLUMNS},
+    case when status = 'unmatched' and tenant <> '' then jsonb_build_object('tenant', tenant) else context->'principal' end as principal,
+    (select json_build_object('type', type, 'payload', payload) from hf.workflow_event
+      where run = job.id and job.status = 'unmatched' order by number limit 1) as event,
+    (select to_json(found) from (select ${JOB_COLUMNS}, context->'principal' as principal from hf.job as run
+      where (name, tenant, id) = (job.parent->>'name', job.parent->>'tenant', (job.parent->>'id')::uuid)
+        and hf.is_job_needed(job.parent)) as found) as parent,
+    expires_at is not null as "isFinished", expires_at <= now() as "isExpired"
+  from hf.job as job where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3::uuid)
   order by name, tenant, id limit ${PAGE_ROWS}`
+
+const GIVEN = 'json_to_recordset($1::text::json) as given(position text[], bucket int)'
 
 // A running attempt has no fence, so it loses its lease. The job continues when that has expired.
 const ASSIGN_JOBS = `
-  update hf.job set bucket = given.bucket, owner = null
-  from json_to_recordset($1::text::json) as given(position text[], bucket int)
-  where (name, tenant, id) = (position[1], position[2], position[3]::uuid) and job.${IS_UNASSIGNED}`
+  with assigned as (
+    update hf.job set bucket = given.bucket, owner = null from ${GIVEN}
+    where (name, tenant, id) = (position[1], position[2], position[3]::uuid) and job.${IS_UNASSIGNED}
+    returning name, run_id, job.bucket)
+  update hf.audit as entry set bucket = assigned.bucket from assigned
+  where kind = 'workflow' and entry.name = substr(assigned.name, ${WORKFLOW_JOB_PREFIX.length + 1}) and item = run_id`
 
-const JOBS = { select: SELECT_JOBS, assign: ASSIGN_JOBS, what: 'a job', remedy: 'cancel the job' }
+// These need their own snapshots, because `ASSIGN_JOBS` may have waited for a transaction that added rows.
+const ASSIGN_ROWS_OF_RUNS = ['workflow_step', 'workflow_event', 'workflow_output'].map(
+  (table) => `update hf.${table} as stored set bucket = given.bucket from ${GIVEN}
+    where run = position[3]::uuid and stored.${IS_UNASSIGNED}`,
+)
+
+const JOBS = {
+  select: SELECT_JOBS,
+  assign: [ASSIGN_JOBS, ...ASSIGN_ROWS_OF_RUNS],
+  what: 'a job',
+  remedy: 'cancel the job',
+}
 
 const JOB_SCHEDULES = {
   select: `
-    select array[name, tenant, id] as position, name, version, input::text, context->'principal' as principal,
-      null as "parentBucket", false as "isFinished"
+    select ${JOB_COLUMNS}, context->'principal' as principal
     from hf.job_schedule where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3)
     order by name, tenant, id limit ${PAGE_ROWS}`,
-  assign: `
-    update hf.job_schedule as stored set bucket = given.bucket
-    from json_to_recordset($1::text::json) as given(position text[], bucket int)
+  assign: [
+    `update hf.job_schedule as stored set bucket = given.bucket from ${GIVEN}
     where (name, tenant, id) = (position[1], position[2], position[3]) and stored.${IS_UNASSIGNED}`,
+  ],
   what: 'a schedule of the job',
   remedy: 'remove the schedule',
 }
@@ -247,27 +184,62 @@ async function assignJobs(
     const { rows } = await database.query<JobRow>(table.select, after, TIMEOUT)
     const last = rows.at(-1)
     if (last === undefined) return
+    // The repair of a restored shard also assigns buckets, and this must not stop it.
+    if (mode === 'check') for (const row of rows) await verifyParentBucket(service, row)
     const given = await Promise.all(
       rows.map(async (row) => ({
         position: row.position,
         bucket: await bucketOfJob(service, row, table),
       })),
     )
-    if (mode === 'assign') await database.query(table.assign, [JSON.stringify(given)], TIMEOUT)
+    const statements = table.assign.map((text) => ({ text, params: [JSON.stringify(given)] }))
+    if (mode === 'assign') await database.transaction(TIMEOUT, (tx) => tx.queryAll(statements))
     after = last.position
   }
 }
 
+/** Handlers find a run by its own shard key, so it cannot simply follow its parent, as a job does. */
+async function verifyParentBucket(service: Service, child: JobRow): Promise<void> {
+  const { name, parent } = child
+  if (!parent || !name.startsWith(WORKFLOW_JOB_PREFIX)) return
+  const [own, parents] = await Promise.all(
+    [child, parent].map((row) => bucketOfJob(service, { ...row, parent: null }, JOBS)),
+  )
+  if (own === parents || own === UNASSIGNED_BUCKET) return
+  throw new HoldfastError('HF_SHARD_MISMATCH', {
+    detail: `service '${service.name}' has a run of '${workflowOf(child)}' from before it was sharded, whose shard key differs from that of its parent '${workflowOf(parent)}'`,
+    fix: 'Make their shardBy return the same key, or wait until the parent has finished.',
+  })
+}
+
+function workflowOf({ name }: JobRow): string {
+  return name.slice(WORKFLOW_JOB_PREFIX.length)
+}
+
 async function bucketOfJob(service: Service, row: JobRow, table: typeof JOBS): Promise<number> {
-  if (row.parentBucket !== null) return row.parentBucket
+  if (row.bucket !== UNASSIGNED_BUCKET) return row.bucket
+  if (row.parent) return bucketOfJob(service, row.parent, table)
   const job = service.jobs.find(({ name }) => name === row.name)
+  const workflow = service.workflows.find((each) => each.job === job)
+  const principal = row.principal ?? undefined
   try {
+    if (workflow !== undefined && row.event) {
+      const source = eventSourcesOf(workflow).find(({ type }) => type === row.event?.type)
+      const event = await parse(source?.event.payload, JSON.parse(row.event.payload))
+      return evaluate(service, source?.shardBy, { event, principal })
+    }
     const input = job && (await decodeValue(job, 'input', row.input, row.version))
-    return evaluate(service, job?.shardBy, { input, principal: row.principal ?? undefined })
+    return evaluate(service, job?.shardBy, { input, principal })
   } catch (cause) {
-    if (row.isFinished) return UNASSIGNED_BUCKET
-    const fix = `Make its shardBy return a key for the stored input, or ${table.remedy}.`
-    throw unassignedError(service, `${table.what} '${row.name}'`, { fix, cause })
+    // A finished run must keep its ID from being started again.
+    if (row.isFinished && (workflow === undefined || row.isExpired)) return UNASSIGNED_BUCKET
+    const [what, remedy] = workflow
+      ? [`a run of '${workflow.name}'`, 'wait until the run is no longer retained']
+      : [`${table.what} '${row.name}'`, table.remedy]
+    const fix = row.event
+      ? 'It has events but has not started. Start it, or wait until they are no longer retained.'
+      : `Make its shardBy return a key for the stored input, or ${remedy}.`
+    throw unassignedError(service, what, { fix, cause })
   }
 }
 

@@ -6,7 +6,8 @@
  */
 import { assert } from '../../../base/errors/index.ts'
 import type { TimedSignal } from '../../../base/world/index.ts'
-import { FINAL_EVENT_ID } from '../../../execution/context/index.ts'
+import type { Transaction } from '../../../db/index.ts'
+import { FINAL_EVENT_ID, type ServiceContext } from '../../../execution/context/index.ts'
 import { type EventSelection, Unverified } from '../../../model/index.ts'
 import type { Reply } from '../../protocol/problem-details.ts'
 import { rejectCredential } from '../auth-stages.ts'
@@ -35,7 +36,7 @@ export async function sendEventStream(
   reply: Reply,
 ): Promise<Reply> {
   const { serviceContext } = server
-  const empty = { ...reply, headers: { ...reply.headers, ...HEADERS }, body: new Uint8Array() }
+  const empty = withoutEvents(reply)
   const lastEventId = incoming.unrestricted.headers['last-event-id']
   const timeoutMs = lifetimeMs(server, incoming)
   if (timeoutMs <= 0)
@@ -61,6 +62,36 @@ export async function sendEventStream(
     ...empty,
     stream: await BodyStream.open(server, incoming, { kind: 'event streams', timeoutMs, open }),
   }
+}
+
+/** Returns the text that a command stores as its response, in place of the events that its handler has selected. */
+export function storeEventStream(
+  serviceContext: ServiceContext,
+  incoming: RequestContext,
+  tx: Transaction,
+  result: unknown,
+): Promise<string> {
+  const hooks = serviceContext.hooks?.find((each) => each.storeEventStream !== undefined)
+  assert(hooks?.storeEventStream !== undefined, 'a feature provides server-sent events')
+  return hooks.storeEventStream(serviceContext, tx, operationOf(incoming), result)
+}
+
+/** Replaces the stored response of a command that has committed with the events that it selects. */
+export async function sendCommandEvents(
+  server: ServerContext,
+  incoming: RequestContext,
+  reply: Reply,
+): Promise<Reply> {
+  incoming.streamed = JSON.parse(Buffer.from(reply.body).toString())
+  const sent = sendEventStream(server, incoming, reply)
+  if (reply.isReplayed) return sent
+  // An error would say that the command has had no effect. The client reconnects, and its repeat gets the error.
+  const response = await sent.catch(() => undefined)
+  return response?.status === 200 ? response : withoutEvents(reply)
+}
+
+function withoutEvents(reply: Reply): Reply {
+  return { ...reply, headers: { ...reply.headers, ...HEADERS }, body: new Uint8Array() }
 }
 
 function lifetimeMs({ serviceContext }: ServerContext, { credentials }: RequestContext): number {

@@ -1,0 +1,1 @@
+create table customers (id text primary key, status text not null);

@@ -1,0 +1,33 @@
+/**
+ * What running a workflow's function needs from the event loop. Neither function lets a timer or I/O run.
+ */
+
+/** Resolves when no microtask is left. A tick that a microtask has queued runs only then. */
+export async function drainMicrotasks(): Promise<void> {
+  await Promise.resolve()
+  await new Promise((resolve) => process.nextTick(resolve))
+}
+
+/**
+ * Returns a function that makes sure that `findHandler` is asked about unhandled rejections, in the async context of
+ * the promise. If its handler returns true, the error is also printed as a warning. A rejection without a handler
+ * is treated as if nothing listened.
+ */
+export function rejectionWatcher(
+  findHandler: () => ((error: unknown) => boolean) | undefined,
+): () => void {
+  let isListening = false
+  const listener = (error: unknown): void => {
+    const handler = findHandler()
+    if (handler?.(error) === true)
+      process.emitWarning(error instanceof Error ? error : String(error))
+    if (handler !== undefined || process.listenerCount('unhandledRejection') > 1) return
+    process.off('unhandledRejection', listener)
+    isListening = false
+    void Promise.reject(error)
+  }
+  return () => {
+    if (!isListening) process.on('unhandledRejection', listener)
+    isListening = true
+  }
+}

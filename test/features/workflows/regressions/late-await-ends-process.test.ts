@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+
+test("a helper that is awaited late ends no process, but the application's own rejection still does", () => {
+  const script = fileURLToPath(new URL('./late-await.ts', import.meta.url))
+  const { stdout, stderr, status } = spawnSync(
+    process.execPath,
+    ['--conditions=holdfast-src', script],
+    { encoding: 'utf8' },
+  )
+
+  assert.match(stdout, /^full\n.*threw TypeError: a bug.*\n$/, stderr)
+  assert.match(stderr, /from the application/)
+  assert.equal(status, 1)
+})

@@ -1,0 +1,35 @@
+/**
+ * The process of `late-await-ends-process.test.ts`. It needs its own, because the test runner fails on any unhandled rejection.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { workflow } from 'holdfast'
+import { pglite } from '../../../support/databases.ts'
+import { database, defaults, rooms, trips, WorkflowRig } from '../rig.ts'
+
+// The rig imports the test runner, which listens too.
+process.removeAllListeners('unhandledRejection')
+process.removeAllListeners('uncaughtException')
+
+const trip = workflow(trips, database, {
+  ...defaults,
+  async run(w, { id }) {
+    const helper = async (): Promise<void> => {
+      await w.call('reserve', rooms.reserve, { item: id }, { compensate: rooms.release })
+      throw new TypeError('a bug')
+    }
+    const reserved = helper()
+    await w.sleep('pause', '1s')
+    await reserved
+  },
+})
+
+{
+  await using rig = await WorkflowRig.open(pglite, trip)
+  await rig.start(trip, { id: 'full' })
+  await rig.start(trip, { id: 'bug' })
+  console.log((await rig.until(trip, 'full')).failure?.code)
+  console.log((await rig.until(trip, 'bug', (run) => run.stuckReason !== undefined)).stuckReason)
+}
+void Promise.reject(new Error('from the application'))
+await delay(1_000)
+console.log('survived')

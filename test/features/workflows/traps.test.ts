@@ -1,0 +1,300 @@
+/**
+ * Mistakes that users of other workflow engines have reported, and correct programs that look like them.
+ */
+import assert from 'node:assert/strict'
+import { getRandomValues, randomBytes, randomFillSync, randomInt, randomUUID } from 'node:crypto'
+import { after, test } from 'node:test'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  service,
+  system,
+  workflow,
+  type WorkflowSnapshot,
+  type WorkflowSteps,
+} from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { z } from 'zod'
+import { latency } from '../../../examples/recipes/latency.ts'
+import { byId, database, Id } from './cases/kit.ts'
+
+const hotel = contract('hotel', {
+  reserve: command({ input: Id, refuses: { full: Id }, idempotencyKey: 'from-caller' }),
+  release: compensation('reserve'),
+})
+const trips = contract('trips', { start: command({ input: Id }), get: command({ input: Id }) })
+const rooms = edge(hotel, { only: 'all', deadline: '3s' })
+
+type Steps = WorkflowSteps<typeof trips, unknown, { id: string }, { poke: null }>
+type Body = (w: Steps, id: string) => Promise<unknown>
+
+const effects: string[] = []
+let body: Body
+let found: WorkflowSnapshot<unknown> | undefined
+
+const note = (line: unknown): void => void effects.push(String(line))
+const say = (w: Steps, line: unknown, name = 'say') => w.step(name, () => note(line))
+
+/** Its first step shows whether a mistake repeats or compensates an effect. */
+const trap = workflow(trips, database, {
+  ...byId,
+  name: 'trap',
+  events: { poke: z.null() },
+  async run(w, { id }) {
+    await w.step('hold', () => note('hold'), { compensate: () => note('free') })
+    return body(w, id)
+  },
+})
+
+const services = [
+  service(trips, database, {
+    uses: [rooms],
+    workflows: [trap],
+    handlers: {
+      start: async ({ workflows, input }) => void (await workflows.start(trap, input)),
+      get: async ({ workflows, input }) => void (found = await workflows.get(trap, input.id)),
+    },
+  }),
+  service(hotel, database, {
+    handlers: {
+      reserve: ({ input, refuse }) =>
+        input.id === 'full' ? refuse.full(input) : note(`reserve ${input.id}`),
+      release: ({ input }) => note(`release ${input.id}`),
+    },
+  }),
+]
+
+const app = await startTestSystem(system('travel', { services }))
+after(() => app.stop())
+
+/** Starts a run, and gives it time for its first attempts. */
+async function start(given: Body): Promise<void> {
+  await app.reset()
+  body = given
+  effects.length = 0
+  await app.client(trips).start({ id: 'a' })
+  await app.advance('5s')
+}
+
+async function read(): Promise<WorkflowSnapshot<unknown> | undefined> {
+  await app.client(trips).get({ id: 'a' })
+  return found
+}
+
+const SOURCES: Readonly<Record<string, () => unknown>> = {
+  'Date.now()': () => Date.now(),
+  'new Date()': () => new Date(),
+  'Date()': () => Date(),
+  'performance.now()': () => performance.now(),
+  'Math.random()': () => Math.random(),
+  'crypto.randomUUID()': () => crypto.randomUUID(),
+  'crypto.getRandomValues(array)': () => getRandomValues(new Uint8Array(1)),
+  'randomUUID()': () => randomUUID(),
+  'randomBytes(size)': () => randomBytes(1),
+  'randomInt(max)': () => randomInt(9),
+  'randomFillSync(buffer)': () => randomFillSync(new Uint8Array(1)),
+}
+
+/** Each has its name, its message, and the effects that follow `hold`. */
+const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] = [
+  ...Object.entries(SOURCES).map(([source, use]): (typeof MISTAKES)[number] => {
+    const text = source.replaceAll(/[.()]/g, '\\$&')
+    const message = `uses ${text} after step 'hold'.*Move it into a step.*=> ${text}`
+    return [`${source} outside a step`, new RegExp(message), [], (w) => say(w, use())]
+  }),
+  ...(['race', 'any'] as const).map((method): (typeof MISTAKES)[number] => [
+    `a wait in Promise.${method}`,
+    /Step 'reply' is in a race.*Use one `wait`/,
+    [],
+    (w) => {
+      const steps = new Set<unknown>([
+        w.wait('reply', 'poke', { timeout: '1h' }),
+        w.sleep('limit', '1s'),
+      ])
+      return method === 'race' ? Promise.race(steps.values()) : Promise.any(steps)
+    },
+  ]),
+  [
+    'a repeated name',
+    /Step 'say' is used twice.*`say:\$\{n\}`/,
+    ['1'],
+    async (w) => {
+      for (const n of [1, 2]) await say(w, n)
+    },
+  ],
+  [
+    'a missing await',
+    /Step 'coolOff' is not awaited. Await it at once/,
+    [],
+    async (w) => {
+      void w.sleep('coolOff', '1d')
+      await say(w, 'too early')
+    },
+  ],
+  [
+    'a nested step',
+    /Step 'inner' is inside step 'outer'.*move it out/,
+    ['outer'],
+    (w) =>
+      w.step('outer', async () => {
+        note('outer')
+        await say(w, 'inner', 'inner')
+      }),
+  ],
+  [
+    'an await of other I/O',
+    /not a step, after step 'hold'. Move that into `w.step`/,
+    [],
+    (w) => latency(500).then(() => say(w, 'late')),
+  ],
+  [
+    'a result that cannot be stored',
+    /Step 'mail'.*cannot be stored: it has an instance of Map. Return only plain data/,
+    ['sent'],
+    (w) =>
+      w.step('mail', () => {
+        note('sent')
+        return new Map()
+      }),
+  ],
+  [
+    'a bug in the function',
+    /SyntaxError.*Fix it and deploy/,
+    [],
+    async (w) => JSON.parse(await w.step('get', () => '{')),
+  ],
+  [
+    'an abort after the pivot',
+    /aborted the run: late. That is after the pivot.*Handle it in the function/,
+    ['reserve suite'],
+    async (w) => {
+      await w.call('book', rooms.reserve, { id: 'suite' }, { pivot: true })
+      w.abort('late')
+    },
+  ],
+]
+
+for (const [name, message, expected, mistake] of MISTAKES)
+  test(`${name} fails the test and parks the run, which repeats and compensates nothing`, async () => {
+    await assert.rejects(start(mistake), (error) => {
+      // A bug is reported with the error that the function has thrown.
+      return error instanceof SyntaxError || message.test(String(error))
+    })
+    await app.advance('10s')
+
+    const run = await read()
+    assert.match(run?.stuckReason ?? '', message)
+    assert.deepEqual([run?.status, effects], ['running', ['hold', ...expected]])
+  })
+
+test('a branch on a variable that a step assigns fails the test', async () => {
+  const started = start(async (w) => {
+    let isOk = false
+    await w.step('check', () => void (isOk = true))
+    if (isOk) await say(w, 'ok')
+  })
+
+  await assert.rejects(started, /After step 'check', a replay.*differs.*Return a value/)
+  assert.deepEqual(effects, ['hold'])
+})
+
+test('a variable that a step assigns is lost on the first run, as it would be after a crash', async () => {
+  await start(async (w) => {
+    let cents = 0
+    await w.step('price', () => void (cents = 500))
+    await say(w, cents)
+  })
+
+  assert.deepEqual(effects, ['hold', '0'])
+})
+
+test('code that no longer fits the journal parks the run', async () => {
+  await start((w) => w.sleep('nap', '10s'))
+  body = (w) => say(w, 'changed')
+  await app.advance('10s')
+
+  assert.match((await read())?.stuckReason ?? '', /has the step 'nap'.*'say'.*`w.since`/)
+  assert.deepEqual(effects, ['hold'])
+})
+
+/** Each has its name, its status, and the effects that follow `hold`. */
+const CORRECT: readonly (readonly [string, string, readonly string[], Body])[] = [
+  [
+    'a catch around a sleep catches nothing',
+    'completed',
+    ['finally'],
+    async (w) => {
+      try {
+        await w.sleep('nap', '1s')
+      } catch {
+        await say(w, 'caught', 'caught')
+      } finally {
+        await say(w, 'finally')
+      }
+    },
+  ],
+  [
+    'an abort that is caught still compensates',
+    'compensated',
+    ['free'],
+    async (w) => {
+      await w.step('check', () => w.abort('fraud')).catch(() => {})
+      await say(w, 'paid out')
+    },
+  ],
+  [
+    'a race of steps keeps its winner after both have ended',
+    'completed',
+    ['fast'],
+    async (w) => {
+      const slow = w.step('a', () => latency(500).then(() => 'slow'))
+      const winner = await Promise.race([slow, w.step('b', () => 'fast')])
+      await w.sleep('nap', '2s')
+      await say(w, winner)
+    },
+  ],
+  [
+    'a refusal in Promise.all compensates the other call',
+    'compensated',
+    ['reserve single', 'release single', 'free'],
+    (w) =>
+      Promise.all(
+        ['single', 'full'].map((id) =>
+          w.call(id, rooms.reserve, { id }, { compensate: rooms.release }),
+        ),
+      ),
+  ],
+  [
+    'a date and a bigint come back from the journal',
+    'completed',
+    ['5 bigint'],
+    async (w) => {
+      const { at, size } = await w.step('stat', () => ({ at: new Date(5), size: 1n }))
+      await say(w, `${at.getTime()} ${typeof size}`)
+    },
+  ],
+  [
+    'steps may use the clock and randomness, and the function may compute dates',
+    'completed',
+    ['1970'],
+    async (w) => {
+      await w.step('all', () => Object.values(SOURCES).map((use) => String(use())))
+      await say(w, new Date(Date.parse('1970-06-01')).getUTCFullYear())
+    },
+  ],
+  [
+    'a cycle repeats its steps',
+    'completed',
+    ['hold'],
+    async (w, id) => (id === 'a' ? w.again({ id: 'b' }) : undefined),
+  ],
+]
+
+for (const [name, status, expected, program] of CORRECT)
+  test(name, async () => {
+    await start(program)
+
+    assert.deepEqual([(await read())?.status, effects], [status, ['hold', ...expected]])
+  })
