@@ -40,7 +40,8 @@ const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
 
 const common = {
   input: Order,
-  concurrency: { perInstance: CONCURRENCY },
+  // As with the peers, only the benchmark limits how many are in progress.
+  concurrency: { perInstance: 2 * CONCURRENCY },
   id: ({ id }: { readonly id: string }) => id,
 }
 

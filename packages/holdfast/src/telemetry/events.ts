@@ -190,14 +190,14 @@ export type TelemetryEvent =
       readonly id: string
       readonly change: WorkflowChange
       readonly step: string | undefined
-      readonly kind?: StepKind
+      readonly kind?: StepKind | undefined
       /** The operation or the child that the step uses. */
       readonly target?: string | undefined
       /** Set if the step can be undone: the operation, or else `'function'`. */
       readonly compensation?: string | undefined
       readonly isPivot?: boolean | undefined
       /** How often the run has called `again`, if it has. */
-      readonly cycle?: number
+      readonly cycle?: number | undefined
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
       readonly traceId: string | undefined

@@ -69,6 +69,13 @@ const addTurnsSql = (table: string, items: string): string => `
   insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
   select name, account, rank, moment, moment from added group by 1, 2, 3 order by min(id)`
 
+/** The same for one item. Setting up the aggregates would take longer than the inserts. */
+const addTurnSql = (table: string, item: string): string => `
+  with added as (
+    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
+    select name, account, ${RANK_SQL}, tenant, key, wake_at, moment from ${item} where status = 'ready' returning name, account, rank)
+  insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at) select name, account, rank, moment, moment from added`
+
 /** Returns the SQL that completes a table with `WORK_COLUMNS`. */
 export const workTablesSql = (table: string): string =>
   itemsSql(table) + turnsSql(table) + limitsSql(table)
@@ -116,10 +123,15 @@ comment on column hf.${table}_key_turn.from_at is 'Covers the ready items with t
 comment on column hf.${table}_key_turn.held_by is 'The scope whose limit or circuit breaker has postponed the turn';
 
 create function hf.add_${table}_turns() returns trigger language plpgsql as $$
-declare moment timestamptz := clock_timestamp();
+declare moment timestamptz := clock_timestamp(); items int;
 begin
-  if tg_level = 'ROW' then ${addTurnsSql(table, '(select new.*) as item')};
-  elsif exists (select from inserted) then ${addTurnsSql(table, 'inserted')};
+  if tg_level = 'ROW' then ${addTurnSql(table, '(select new.*) as item')};
+    return null;
+  end if;
+  perform from inserted limit 2;
+  get diagnostics items = row_count;
+  if items = 1 then ${addTurnSql(table, 'inserted')};
+  elsif items > 1 then ${addTurnsSql(table, 'inserted')};
   end if;
   return null;
 end $$;

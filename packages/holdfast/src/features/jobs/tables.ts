@@ -41,7 +41,7 @@ create table hf.job (${WORK_COLUMNS},
   run_id         text collate "C",
   wakes          int not null default 0,
   cancel_reason  text
-);
+) with (fillfactor = 70);
 ${workTablesSql('job')}
 create unique index job_unique on hf.job (unique_key, (started_at is null)) where ${HAS_UNIQUE_KEY};
 create index job_history on hf.job (unique_key, enqueued_at) where unique_key is not null and enqueued_at is not null;

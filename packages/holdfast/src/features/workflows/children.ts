@@ -107,7 +107,10 @@ export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
 }
 
 function query<Row>({ tx, parent }: ChildLook, text: string, ...params: unknown[]) {
-  return queryByIndex<Row>(tx, { text, params: [parent.key, ...params] })
+  return queryByIndex<Row>(
+    { queryAll: (all) => tx.frameworkQueryAll(all) },
+    { text, params: [parent.key, ...params] },
+  )
 }
 
 async function proceed(look: ChildLook, children: Children): Promise<StepOutcome> {

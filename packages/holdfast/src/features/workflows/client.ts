@@ -41,6 +41,8 @@ import { decodeResult, encodeInput, workflowValues } from './values.ts'
 /** One declared workflow, as one principal uses it in one transaction. */
 export interface RunAccess extends Pick<JobAccess, 'executor' | 'place'> {
   readonly workflow: Workflow
+  /** Set if a statement whose plan cannot go wrong can keep that plan. */
+  readonly plannedOnce?: Executor
   readonly principal: (Pick<Principal, 'tenant'> & Partial<Principal>) | undefined
   /** Tells the workers, and reports the change of each of these runs. */
   onChange(
@@ -153,7 +155,11 @@ const INSERT = `
     $5::text::jsonb, $6::float8, $7::text, $8::text::json, key, input::json, 'ready', moment + (ordinality - 1) * interval '1 microsecond', moment
   from clock_timestamp() as moment, rows from (json_to_recordset($9::text::json)
     as (id uuid, run_id text, key text, input text, fingerprint text, idempotency_key text)) with ordinality as given
-  on conflict (name, tenant, id) do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+  on conflict (name, tenant, id)`
+
+const INSERT_NEW = `${INSERT} do nothing returning id::text`
+
+const REPLACE_UNMATCHED = `${INSERT} do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
     bucket = excluded.bucket, expires_at = null
   where job.status = 'unmatched' and job.expires_at > now() returning id::text, wakes > 0 as "hasEvents"`
 
@@ -170,7 +176,7 @@ export async function insertRuns(
   rows: readonly NewRun[],
   parent?: JobParent,
 ): Promise<{ readonly taken: readonly NewRun[] }> {
-  const { workflow, principal, executor } = access
+  const { workflow, principal, executor, plannedOnce = executor } = access
   const { name, version, retentionMs } = workflow.job
   const tenant = principal?.tenant ?? ''
   const trace = currentContext()?.trace
@@ -186,25 +192,21 @@ export async function insertRuns(
   ]
   const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
   const started = new Set<NewRun>()
-  const insert = async (): Promise<void> => {
+  const insert = async (text: string): Promise<void> => {
     const given = JSON.stringify([...pending.values()].toReversed())
     const params = [...shared, accountNameOf(principal) ?? '', JSON.stringify(checkpoint), given]
-    const inserted = await executor.query<{ id: string; hasEvents: boolean }>(INSERT, params)
+    const inserted = await plannedOnce.query<{ id: string; hasEvents?: boolean }>(text, params)
     for (const { id, hasEvents } of inserted.rows) {
-      if (hasEvents) await executor.query(ADOPT_EVENTS, [id])
+      if (hasEvents === true) await executor.query(ADOPT_EVENTS, [id])
       const row = pending.get(id)
       if (row !== undefined) started.add(row)
       pending.delete(id)
     }
   }
-  await insert()
+  await insert(INSERT_NEW)
   if (pending.size > 0) {
-    const expired = await executor.query(DELETE_EXPIRED, [
-      name,
-      tenant,
-      JSON.stringify([...pending.keys()]),
-    ])
-    if (expired.rowCount > 0) await insert()
+    await executor.query(DELETE_EXPIRED, [name, tenant, JSON.stringify([...pending.keys()])])
+    await insert(REPLACE_UNMATCHED)
   }
   if (started.size > 0)
     await access.onChange(

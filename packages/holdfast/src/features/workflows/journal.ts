@@ -128,6 +128,7 @@ export class Journal {
   hasArchive: boolean
   #header: Header
   readonly #entries: Map<string, Entry>
+  #list: readonly Entry[] | undefined
   /** The names of the entries that are stored in the run's row. */
   readonly #recent: Set<string>
 
@@ -150,7 +151,7 @@ export class Journal {
   }
 
   get entries(): readonly Entry[] {
-    return [...this.#entries.values()]
+    return (this.#list ??= [...this.#entries.values()])
   }
 
   get size(): number {
@@ -158,7 +159,7 @@ export class Journal {
   }
 
   get recentEntries(): readonly Entry[] {
-    return [...this.#recent].flatMap((name) => this.#entries.get(name) ?? [])
+    return this.entries.filter(({ name }) => this.#recent.has(name))
   }
 
   /** The entries whose attempts have failed or been delayed, and that the run still needs. */
@@ -184,6 +185,7 @@ export class Journal {
   set(entry: Entry, changes: Partial<Entry> = {}): Entry {
     const changed = { ...entry, ...changes }
     this.#entries.set(entry.name, changed)
+    this.#list = undefined
     this.#recent.add(entry.name)
     this.isChanged = true
     return changed
@@ -216,7 +218,7 @@ export class Journal {
 }
 
 /** True if a step has an outcome, whether or not the function has received it. */
-export function hasEnded(entry: Entry | undefined): boolean {
+export function hasEnded(entry: Entry | undefined): entry is Entry {
   return entry !== undefined && (entry.output ?? entry.failure) !== undefined
 }
 

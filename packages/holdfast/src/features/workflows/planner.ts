@@ -283,10 +283,10 @@ class Planner {
     const timers =
       ending === undefined && journal.header.pivot !== 'sent' ? open.filter(isTimer) : []
     const [ended] = open
-      .flatMap(({ name }) => journal.get(name) ?? [])
+      .map(({ name }) => journal.get(name))
       .filter(hasEnded)
       .toSorted((one, other) => (one.endedAtMs ?? 0) - (other.endedAtMs ?? 0))
-    const found = ended ?? (await this.#endFirstTimer(timers))
+    const found = ended ?? (timers.length > 0 ? await this.#endFirstTimer(timers) : undefined)
     if (found === undefined) return false
     const entry = journal.set(found, { order: journal.next('order') })
     await this.#replay.deliver(entry)

@@ -113,7 +113,7 @@ export class Replay {
     step: undefined,
     onUnhandled: (error) => this.#onUnhandled(error),
   }
-  readonly #open = new Map<string, StepPromise>()
+  readonly #open = new Map<string, { request: Request; promise: StepPromise }>()
   readonly #unreached: Map<string, Entry>
   readonly #changes = new Map<string, boolean>()
   readonly #failedSteps = new Map<unknown, string>()
@@ -158,12 +158,12 @@ export class Replay {
 
   /** The requests whose outcomes the function has not received. */
   get open(): readonly Request[] {
-    return [...this.#open.keys()].flatMap((name) => this.requests.get(name) ?? [])
+    return [...this.#open.values()].map(({ request }) => request)
   }
 
   /** The names of the entries that record where `since` has returned true. */
   get changes(): readonly string[] {
-    return [...this.#changes].flatMap(([name, isApplied]) => (isApplied ? name : []))
+    return [...this.#changes.keys()].filter((name) => this.#changes.get(name))
   }
 
   reportMistake(mistake: string): void {
@@ -173,7 +173,7 @@ export class Replay {
   /** Gives the function the outcome of an open step, and lets it run until it waits again (R1). */
   async deliver(entry: Entry): Promise<void> {
     const { name, failure, target = name } = entry
-    const promise = this.#open.get(name)
+    const promise = this.#open.get(name)?.promise
     let value: unknown
     try {
       if (failure === undefined) value = await this.outputOf(entry)
@@ -293,7 +293,7 @@ export class Replay {
     this.#unreached.delete(name)
     const promise = new StepPromise(name, request.kind)
     this.requests.set(name, request)
-    this.#open.set(name, promise)
+    this.#open.set(name, { request, promise })
     this.#newPromises.push(promise)
     this.#scope.lastStep = name
     return promise

@@ -121,21 +121,21 @@ export class RunReporter {
 
   report({ change, entry, detail }: Notice): void {
     const { service, onTelemetry } = this.#options.serviceContext
-    const { name: step, kind, target, compensation, isPivot } = entry ?? {}
-    const subject = { service: service.name, workflow: this.#workflow, id: this.#id }
-    const outline = kind !== undefined &&
-      kind !== 'since' && { kind, target, compensation, isPivot }
-    const { traceId } = this.#context.trace
     const cycle = this.#cycleOf()
     onTelemetry({
       type: 'workflow',
-      ...subject,
+      service: service.name,
+      workflow: this.#workflow,
+      id: this.#id,
       change,
-      step,
-      ...outline,
-      ...(cycle > 0 && { cycle }),
+      step: entry?.name,
+      kind: entry?.kind === 'since' ? undefined : entry?.kind,
+      target: entry?.target,
+      compensation: entry?.compensation,
+      isPivot: entry?.isPivot,
+      cycle: cycle > 0 ? cycle : undefined,
       detail,
-      traceId,
+      traceId: this.#context.trace.traceId,
     })
   }
 

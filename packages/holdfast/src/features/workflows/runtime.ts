@@ -2,12 +2,14 @@
  * Gives the handlers of a running service access to its workflows, and connects them to the workers.
  */
 import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
 import { type Executor, frameworkExecutor, type Transaction } from '../../db/index.ts'
 import type { DeliveredEvent, ServiceContext, ServiceHooks } from '../../execution/context/index.ts'
 import {
   assertKnownOptions,
   eventSourcesOf,
+  type Rows,
   type WorkflowReader,
   type WorkflowReference,
   type WorkflowWaiter,
@@ -93,7 +95,15 @@ export class WorkflowRuntime {
             context.onTelemetry({ type: 'workflow', ...subject, id, change, detail, traceId })
         this.jobs.announce(access.workflow.job.name)
       })
-    return { ...access, onChange }
+    const query = async <Row>(
+      text: string,
+      params: readonly unknown[] = [],
+    ): Promise<Rows<Row>> => {
+      const [rows] = await tx.frameworkQueryAll<Row>([{ text, params, isPlannedOnce: true }])
+      assert(rows !== undefined, 'each statement has a result')
+      return rows
+    }
+    return { ...access, onChange, plannedOnce: { ...access.executor, query } }
   }
 
   /** Wakes the requests that wait for a run that this process has ended. */

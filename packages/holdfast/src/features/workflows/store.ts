@@ -55,7 +55,7 @@ const TYPES: Readonly<Record<keyof Row, string>> = {
   seen_wakes: 'int',
   is_cancel_seen: 'boolean',
   depends_on_events: 'boolean',
-  checkpoint: 'text',
+  checkpoint: 'json',
   next_status: 'text',
   wake_ms: 'float8',
   priority: 'int',
@@ -114,7 +114,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
   const { header, takenEvents, restartedSteps, recentEntries } = journal
   const write = (entries: readonly Entry[], digest?: string): string =>
-    JSON.stringify({ ...header, entries, digest, hasArchive: journal.hasArchive || undefined })
+    JSON.stringify({ entries, digest, hasArchive: journal.hasArchive || undefined, ...header })
   let checkpoint = write(recentEntries)
   for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
@@ -193,42 +193,100 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   return { ...columns, next_status: statuses[next.kind] }
 }
 
-// A run that continues changes no indexed column. The heartbeat renews its lease.
-function assignmentsSql(given: (column: keyof Row) => string): string {
-  const [next, sinceMs] = [given('next_status'), given('since_ms')]
-  const isWoken = `${next} in ('scheduled', 'parked') and job.wakes <> ${given('seen_wakes')}`
-  return `checkpoint = ${given('checkpoint')}::json, commits = ${given('commits')} + 1, result = ${given('result')}::json,
-    input = case when ${given('version')} is null then job.input else ${given('input')}::json end, version = coalesce(${given('version')}, job.version),
-    error = ${given('error')}, failures = ${given('failures')},
-    status = case when ${isWoken} then 'ready' else ${next} end, owner = case when ${next} = 'running' then job.owner end,
-    wake_at = case when ${next} = 'running' then job.wake_at when ${next} = 'ready' or ${isWoken} then clock_timestamp()
-      when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp()) end,
-    expires_at = case when ${next} = 'completed' then ${inMs('job.retention_ms')} end,
-    priority = case when ${next} = 'running' then job.priority else ${given('priority')} end,
-    crashes = case when ${given('has_advanced')} or ${next} in ('scheduled', 'completed') then 0 else job.crashes end,
-    retrying_since = ${atMs(sinceMs)}, setback_at = case when ${sinceMs} is not null then now() end`
+type Given = (column: keyof Row) => string
+
+/** Returns the columns that depend on the next status. A run that continues changes none with an index. */
+function columnsByStatus(
+  given: Given,
+): Record<Row['next_status'], Readonly<Record<string, string>>> {
+  const crashes = `case when ${given('has_advanced')} then 0 else job.crashes end`
+  const released = { owner: 'null', priority: given('priority'), crashes }
+  const waiting = (status: string): Record<string, string> => ({
+    ...released,
+    status: `case when job.wakes <> ${given('seen_wakes')} then 'ready' else '${status}' end`,
+    wake_at: `case when job.wakes <> ${given('seen_wakes')} then clock_timestamp()
+      when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp()) end`,
+  })
+  return {
+    running: { crashes },
+    ready: { ...released, status: `'ready'`, wake_at: 'clock_timestamp()' },
+    parked: waiting('parked'),
+    scheduled: {
+      ...waiting('scheduled'),
+      crashes: '0',
+      input: `case when ${given('version')} is null then job.input else ${given('input')}::json end`,
+      version: `coalesce(${given('version')}, job.version)`,
+    },
+    completed: {
+      status: `'completed'`,
+      owner: 'null',
+      wake_at: 'null',
+      crashes: '0',
+      result: `${given('result')}::json`,
+      expires_at: inMs('job.retention_ms'),
+    },
+  }
 }
 
-function guardSql(given: (column: keyof Row) => string): string {
+/** Without a status, the assignments choose by `next_status`. */
+function assignmentsSql(given: Given, status?: Row['next_status']): string {
+  const all = columnsByStatus(given)
+  const choose = (column: string): string => {
+    const cases = Object.entries(all).map(
+      ([each, values]) => values[column] && `when '${each}' then ${values[column]}`,
+    )
+    return `case ${given('next_status')} ${cases.join(' ')} else job.${column} end`
+  }
+  const columns = new Set(Object.values(all).flatMap((values) => Object.keys(values)))
+  const own =
+    status === undefined
+      ? [...columns].map((each) => [each, choose(each)])
+      : Object.entries(all[status])
+  return `checkpoint = ${given('checkpoint')}, commits = ${given('commits')} + 1, error = ${given('error')}, failures = ${given('failures')},
+    retrying_since = ${atMs(given('since_ms'))}, setback_at = case when ${given('since_ms')} is not null then now() end,
+    ${own.map((each) => each.join(' = ')).join(', ')}`
+}
+
+function guardSql(given: Given): string {
   return `job.owner = ${given('owner')} and not job.is_canceled and (
     job.commits = ${given('commits')} and (job.cancel_reason is not null) = ${given('is_cancel_seen')}
       and (job.wakes = ${given('seen_wakes')} or not ${given('depends_on_events')})
-    or job.commits = ${given('commits')} + 1 and job.checkpoint::text = ${given('checkpoint')})`
+    or job.commits = ${given('commits')} + 1 and job.checkpoint::text = ${given('checkpoint')}::text)`
 }
 
-const parameter = (column: keyof Row): string => `$${COLUMNS.indexOf(column) + 1}::${TYPES[column]}`
+/** Each status has its own statement, because PostgreSQL sets up every assignment and trigger for each execution. */
+const savesByStatus = new Map<
+  string,
+  { readonly text: string; readonly columns: readonly (keyof Row)[] }
+>()
 
-// See `features/jobs/lease.ts` for why it is an upsert.
-const SAVE = `
-  with held as (
-    insert into hf.job as job (name, tenant, id, status) values ($1::text, $2::text, $3::uuid, 'canceled')
-    on conflict (name, tenant, id) do update set ${assignmentsSql(parameter)} where ${guardSql(parameter)} returning status)
-  select hf.assert_job_held(exists (select from held where status <> 'canceled'))`
+function buildSave(status: Row['next_status']): { text: string; columns: (keyof Row)[] } {
+  const given: Given = (column) =>
+    `{${column}}::${column === 'checkpoint' ? 'text::' : ''}${TYPES[column]}`
+  // See `features/jobs/lease.ts` for why it is an upsert.
+  const text = `
+    with held as (
+      insert into hf.job as job (name, tenant, id, status) values (${given('name')}, ${given('tenant')}, ${given('id')}, 'canceled')
+      on conflict (name, tenant, id) do update set ${assignmentsSql(given, status)} where ${guardSql(given)} returning status)
+    select hf.assert_job_held(exists (select from held where status <> 'canceled'))`
+  const columns = COLUMNS.filter((each) => text.includes(`{${each}}`))
+  return {
+    text: columns.reduce(
+      (sql, each, index) => sql.replaceAll(`{${each}}`, () => `$${index + 1}`),
+      text,
+    ),
+    columns,
+  }
+}
 
 /** Returns the statements of a save. Unless it applies, they fail with an error for which `isFenced` is true. */
 export function toStatements({ row, statements }: Save): readonly Statement[] {
-  const params = COLUMNS.map((column) => row[column])
-  return [{ text: SAVE, params, isPlannedOnce: true }, ...statements]
+  const save = savesByStatus.get(row.next_status) ?? buildSave(row.next_status)
+  savesByStatus.set(row.next_status, save)
+  return [
+    { text: save.text, params: save.columns.map((each) => row[each]), isPlannedOnce: true },
+    ...statements,
+  ]
 }
 
 const field = (column: keyof Row): string => `given.${column}`
@@ -244,7 +302,12 @@ export async function saveGroup<S extends Save>(
   database: Database,
   saves: readonly S[],
 ): Promise<S[]> {
-  const params = [JSON.stringify(saves.map(({ row }) => row))]
+  // The checkpoint is JSON already, and escaping it would cost both sides more than the rest of the row.
+  const texts = saves.map(
+    ({ row: { checkpoint, ...rest } }) =>
+      `${JSON.stringify(rest).slice(0, -1)},"checkpoint":${checkpoint}}`,
+  )
+  const params = [`[${texts.join()}]`]
   const { rows } = await queryByIndex<Row>(database, {
     text: SAVE_GROUP,
     params,

@@ -8,7 +8,7 @@ import { isHoldfastError } from '../../base/errors/index.ts'
 import { toDate } from '../../base/world/index.ts'
 import { describeError, StoredValues } from '../../execution/background/index.ts'
 import type { Job } from '../../model/index.ts'
-import { isPlainObject, serialize } from '../../model/serialization/index.ts'
+import { isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
 
 const BYTES_MAX = 1024 * 1024
 
@@ -97,6 +97,7 @@ export async function encodeInput(job: Job, input: unknown): Promise<EncodedInpu
     input,
     `the input of '${job.workflow}'`,
   )
+  if (isDeepStrictEqual(jsonOf({ text }), parsed)) return { text, passedText: text, parsed }
   const again = await serialize(job.input, parsed, 'stored')
   const isStable = again.issues === undefined && isDeepStrictEqual(again.parsed, parsed)
   return { text: isStable ? again.text : text, passedText: text, parsed }
