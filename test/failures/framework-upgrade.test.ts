@@ -13,7 +13,7 @@ import { open } from '../support/migrating.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { place, waitForRow } from '../support/shop/shop.ts'
 
-const rename = 'alter table hf.job rename checkpoint to state'
+const rename = 'alter table hf.job rename final_error to state'
 const add = ['job', 'workflow_step', 'outbox']
   .map((table) => `alter table hf.${table} add state json;`)
   .join('')
@@ -26,7 +26,7 @@ test('without the protection: after a rollback, the service starts but its job i
   await using running = await start(urls)
 
   await waitFor('the worker fails', () =>
-    running.errors.some((each) => /checkpoint.* does not exist/.test(String(each))),
+    running.errors.some((each) => /final_error.* does not exist/.test(String(each))),
   )
   assert.doesNotMatch(await effectsIn(urls.orders), /filed/)
 })
@@ -38,7 +38,7 @@ test('with the protection: the policy rejects that migration', async () => {
 
   const violations = await findViolations(database, { number: NEXT, name: 'rename', sql: rename })
 
-  assert.match(violations.join(), /breaks the previous version.*hf.job.checkpoint/)
+  assert.match(violations.join(), /breaks the previous version.*hf.job.final_error/)
 })
 
 test('with the protection: the previous version finishes the work, and an older one refuses to start', async () => {

@@ -32,7 +32,7 @@ export const workflowMutants: readonly Mutant[] = [
   {
     number: 'M25',
     description: 'a run is suspended without checking for new events',
-    patches: [patch('store.ts', "and job.wakes <> ${given('seen_wakes')}", 'and false')],
+    patches: [patch('store.ts', "`job.wakes <> ${given('seen_wakes')}`", "'false'")],
     killedBy: {
       file: RACES,
       test: 'S3: an event that arrives while the run is being suspended wakes it',
@@ -80,7 +80,7 @@ export const workflowMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/features/workflows/deploy-changes.test.ts',
-      test: 'a release that swaps steps behind parks a run',
+      test: 'a release that swaps steps behind a run sends nothing for it',
     },
   },
   {

@@ -43,7 +43,6 @@ for (const [change, before, after, expected] of [
   ['removes a step behind', 'a b w', 'a w', /has the step 'b'/],
   ['removes a step behind with `since`', 'a b w c d', 'a -b w -c d', 'd'],
   ['renames a step behind', 'a w', 'x w', /has the step 'a', but the function asks for 'x'/],
-  ['swaps steps behind', 'a b w', 'b a w', /has the step 'a', but the function asks for 'b'/],
   ['ends before the step in progress', 'a w', 'a', /has the step 'w', but the function ends/],
   ['changes the kind of a step', 'a w', 'a~ w', /was a `transaction`, and is now a `step`/],
   ['turns a call into a step', 'a@ w', 'a~ w', /was a `call hotel.reserve`/],
@@ -71,6 +70,13 @@ for (const [change, before, after, expected] of [
     assert.equal(JSON.stringify(run.journal.entries), stored)
   })
 }
+
+test('a release that swaps steps behind a run sends nothing for it', async () => {
+  const run = await beginWaiting(parse('a b w'))
+
+  assert.deepEqual(await run.deploy(parse('b a w')), [])
+  assert.match(run.parkedReason, /has the step 'a', but the function asks for 'b'/)
+})
 
 test('a step that `since` has removed is still compensated for a run that took it', async () => {
   const run = await beginWaiting(parse('a b w'))

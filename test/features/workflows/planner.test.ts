@@ -380,6 +380,76 @@ test('a race has the same winner in a replay, and its loser still finishes', asy
   assert.equal(run.result, 'b')
 })
 
+test('a step that has lost a race is not retried after the function has returned', async () => {
+  const run = await begin((w) => Promise.race([reserve(w, 'a'), reserve(w, 'b')]))
+
+  assert.deepEqual(await run.end('pending', 'ok'), ['a'])
+  assert.deepEqual(await run.end('failed'), [])
+  assert.deepEqual(await run.claim(48 * HOUR_MS), [])
+  assert.match(run.parkedReason, /The function has ended, but step 'a' has not/)
+})
+
+test("an event after a wait's timeout stays for the next wait, however late the worker is", async () => {
+  const run = await begin(async (w) => [await review(w), (await review(w, 'next'))?.type])
+  run.receive('approved', 'late', HOUR_MS + 1)
+  await run.claim(2 * HOUR_MS)
+
+  assert.deepEqual(run.result, [{ '~undefined': true }, 'approved'])
+})
+
+test('a release that has renamed an event parks a run that holds one', async () => {
+  const run = await begin((w) => w.sleep('pause', '1h'))
+  run.receive('approved', 'ada')
+  await run.deploy((w) => w.sleep('pause', '1h'), { events: {} })
+
+  assert.match(run.parkedReason, /holds an event 'approved', which is not in `events`/)
+})
+
+function withBonus(isNew: boolean): Run {
+  return async (w) => {
+    const pay = async (): Promise<void> => {
+      await reserve(w, 'pay')
+      if (isNew && w.since('bonus')) await reserve(w, 'bonus')
+    }
+    await Promise.all([pay(), review(w)])
+  }
+}
+
+test('`since` is false at the end of a branch that an older release has finished', async () => {
+  const [passed, ahead] = [await begin(withBonus(false)), await begin(withBonus(false))]
+  await passed.end('ok')
+  await ahead.deploy(withBonus(true))
+
+  assert.deepEqual(await passed.deploy(withBonus(true)), [])
+  assert.deepEqual(await ahead.end('ok'), ['bonus'])
+  assert.deepEqual(await ahead.claim(), ['bonus'])
+})
+
+for (const outcome of ['ok', 'refused'] as const)
+  test(`a failure that is rethrown after the pivot waits for a retry, which ends as ${outcome}`, async () => {
+    const run = await begin(async (w) => {
+      await pivot(w)
+      try {
+        await after(w)
+      } catch (error) {
+        await w.step('alert', nothing)
+        throw error
+      }
+    })
+    await run.end('ok')
+    assert.deepEqual(await run.end('refused'), ['alert'])
+    await run.end('ok')
+    assert.deepEqual(await run.claim(HOUR_MS), [])
+    assert.match(run.parkedReason, /Step 'after' needs an operator: 'alert' ran after it failed/)
+    const [failing] = run.journal.failingEntries
+    assert.ok(failing)
+    run.journal.set(failing, { setback: undefined, wasRefused: undefined })
+
+    assert.deepEqual(await run.claim(), ['after'])
+    assert.deepEqual(await run.end(outcome), [])
+    assert.equal(run.next.kind, outcome === 'ok' ? 'finish' : 'park')
+  })
+
 test('a longer timeout applies to a run, and outlasts a rollback', async () => {
   const run = await begin(after, { timeout: '1h' })
   await run.deploy(after, { timeout: '3h' })

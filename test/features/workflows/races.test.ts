@@ -198,6 +198,10 @@ describe('an event', { concurrency: 4 }, () => {
     await rig.start(declared, { id: 't1' }, instance)
     await gate.reached
     await rig.deliver('approved', 't1', instance)
+    // It has arrived in time, in a transaction that was slow to commit.
+    await rig.trips.query(
+      `update hf.workflow_event set received_at = received_at - interval '1 minute'`,
+    )
     gate.open()
     await rig.until(declared, 't1')
 

@@ -195,7 +195,7 @@ for (const engine of engines) {
       assert.deepEqual(seen, ['pivot', 'plain', 'undo partial'])
     })
 
-    test('`again` keeps only its own cycle, has new keys, and never undoes an earlier one', async () => {
+    test('`again` keeps only its own cycle and the events that are left, has new keys, and never undoes an earlier one', async () => {
       const keys = new Set<string>()
       const trip = workflow(trips, database, {
         ...defaults,
@@ -210,13 +210,15 @@ for (const engine of engines) {
       })
       await using rig = await WorkflowRig.open(engine, trip)
       await rig.start(trip, { id: 't1' })
+      await rig.deliver('rejected', 't1')
+      await rig.trips.query(`update hf.workflow_event set received_at = now() - interval '1 year'`)
       await rig.deliver('approved', 't1')
       await rig.untilWaiting('t1', 'next:1')
 
       const { cycle, entries, events } = await rig.show('t1')
       assert.deepEqual(
         [cycle, entries.map(({ name }) => name), events],
-        [1, ['key', 'large:1', 'hold', 'next:1'], 0],
+        [1, ['key', 'large:1', 'hold', 'next:1'], 1],
       )
       await rig.cancel(trip, 't1')
       await rig.until(trip, 't1')

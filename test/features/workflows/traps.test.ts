@@ -117,6 +117,12 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
     },
   ]),
   [
+    'a sleep that is raced as a timeout',
+    /Step 'limit' is in a race.*the `timeout` and `retry` of the step/,
+    [],
+    (w) => Promise.race([say(w, 'shipped'), w.sleep('limit', '1s')]),
+  ],
+  [
     'a repeated name',
     /Step 'say' is used twice.*`say:\$\{n\}`/,
     ['1'],

@@ -31,11 +31,8 @@ export type { Program } from './cluster/program.ts'
 export { renderReport } from './explain/report/space-time-diagram.ts'
 export type { CaseCoverage } from './features/case-coverage.ts'
 export { COMMIT_ROWS_MAX, type JobCase, type JobCommitCoverage } from './features/jobs/coverage.ts'
-export type {
-  WorkflowCase,
-  WorkflowCoverage,
-  WorkflowStepCoverage,
-} from './features/workflows/coverage.ts'
+export type { WorkflowCoverage, WorkflowStepCoverage } from './features/workflows/coverage.ts'
+export type { WorkflowCase } from './features/workflows/cases.ts'
 export {
   appendCodeHash,
   appendDatabase,

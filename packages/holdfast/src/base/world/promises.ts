@@ -24,6 +24,7 @@ export function rejectionWatcher(
     if (handler !== undefined || process.listenerCount('unhandledRejection') > 1) return
     process.off('unhandledRejection', listener)
     isListening = false
+    // oxlint-disable-next-line promise/no-promise-in-callback -- Node.js now applies its default to the error.
     void Promise.reject(error)
   }
   return () => {

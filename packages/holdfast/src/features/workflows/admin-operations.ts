@@ -103,9 +103,6 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
     },
   }
   const pages = await onEachDatabase(call, (database) => listRuns(database, filter))
-  // The next page continues in the order of the bytes.
-  const compare = (one: string, other: string): number =>
-    Buffer.compare(Buffer.from(one), Buffer.from(other))
   const runs = pages
     .flat()
     .toSorted(
@@ -116,6 +113,11 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
     )
     .slice(0, filter.limit)
   return call.canReadPayloads ? runs : runs.map(withoutKey)
+}
+
+/** The next page continues in the order of the bytes. */
+function compare(one: string, other: string): number {
+  return Buffer.compare(Buffer.from(one), Buffer.from(other))
 }
 
 function nameOf({ parameters }: OperationCall): RunName {

@@ -195,11 +195,13 @@ async function readPage(
   return inputs
 }
 
+function lenient(_key: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? String(value) : value
+}
+
 /** An invalid item still has to serve as the cursor. */
 function textOf({ request }: ChildLook, item: unknown): string {
   const captured = capture(request.job.input, item, 'stored')
-  const lenient = (_: string, value: unknown): unknown =>
-    typeof value === 'bigint' ? String(value) : value
   return JSON.stringify(captured.issues === undefined ? captured.json : item, lenient) ?? 'null'
 }
 

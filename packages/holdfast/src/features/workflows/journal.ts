@@ -76,6 +76,8 @@ export interface Entry extends Sent {
   readonly failure?: StoredFailure | undefined
   /** The order in which the function received the outcomes. Missing until it has received this one. */
   readonly order?: number | undefined
+  /** True if a replay need not reach it, because it has followed a failure that was taken back. */
+  readonly isDetached?: boolean | undefined
   readonly setback?: Setback | undefined
   readonly children?: Children | undefined
   /** Set once the compensation has begun. */

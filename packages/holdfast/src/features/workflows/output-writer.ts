@@ -51,8 +51,8 @@ export interface OutputOptions {
   readonly workflow: Workflow
   readonly lease: Lease
   /** Repeats a write while the database is away. */
-  persist<T>(write: () => Promise<T>): Promise<T>
-  onSaved(): void
+  readonly persist: <T>(write: () => Promise<T>) => Promise<T>
+  readonly onSaved: () => void
 }
 
 /** The output stream of one attempt of a run. */

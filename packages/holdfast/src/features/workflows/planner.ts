@@ -17,6 +17,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
 import { type Clock, devHooks } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
+import { toStoredText } from '../../execution/background/index.ts'
 import type { EdgeOperation } from '../../model/index.ts'
 import { toDueTime } from '../jobs/index.ts'
 import {
@@ -231,6 +232,8 @@ class Planner {
     // A longer timeout is kept, so that a rollback does not compensate the run.
     if ((timeoutMs ?? Infinity) > (journal.header.timeoutMs ?? Infinity))
       journal.setHeader({ timeoutMs })
+    this.#replay.checkEventTypes(this.#circumstances.inbox.events.map(({ type }) => type))
+    this.#recordChanges()
     do this.#decideFailure()
     while (!this.#isFailed && this.#replay.problem === undefined && (await this.#deliverNext()))
     if (this.#isFailed) return undefined
@@ -241,8 +244,7 @@ class Planner {
     )
     const parked = this.#parkForOperator()
     if (parked !== undefined) return parked
-    if (this.#replay.ending !== undefined && steps.length === 0 && caught === undefined)
-      return this.#end()
+    if (this.#replay.ending !== undefined && caught === undefined) return this.#end(steps)
     if (this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
     if (caught !== undefined) await this.#undo(caught)
     else for (const request of this.#startable(steps)) await this.#start(request)
@@ -276,9 +278,7 @@ class Planner {
   /** Gives the function one more outcome. Returns false if there is none. */
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
-    const { open, ending, changes } = this.#replay
-    for (const name of changes)
-      if (!journal.get(name)) journal.set(this.#create({ name, kind: 'since' }))
+    const { open, ending } = this.#replay
     // A timer that has lost a race is dropped when the function ends.
     const timers =
       ending === undefined && journal.header.pivot !== 'sent' ? open.filter(isTimer) : []
@@ -290,17 +290,47 @@ class Planner {
     if (found === undefined) return false
     const entry = journal.set(found, { order: journal.next('order') })
     await this.#replay.deliver(entry)
-    const after = this.#replay.ending
-    // After the pivot, the run cannot act on a failure that its function does not catch. The step stays open.
-    if (
-      journal.header.pivot === 'passed' &&
-      after?.kind === 'failed' &&
-      after.step === entry.name
-    ) {
-      journal.set(entry, { order: undefined, failure: undefined, endedAtMs: undefined })
-      this.#replay = await Replay.of(this.#circumstances.source, journal)
-    } else if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
+    if (await this.#reopenUncaught()) return true
+    this.#recordChanges()
+    if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
       await this.#continueFromReplay(entry)
+    return true
+  }
+
+  #recordChanges(): void {
+    for (const name of this.#replay.changes)
+      if (!this.#journal.get(name)) this.#journal.set(this.#create({ name, kind: 'since' }))
+  }
+
+  /**
+   * After the pivot, the run cannot act on a failure that ends its function, so that step is opened again. If steps in a `catch`
+   * or `finally` block have run meanwhile, only an operator can decide to repeat it. They keep their results, and never run twice.
+   */
+  async #reopenUncaught(): Promise<boolean> {
+    const journal = this.#journal
+    const { source, now } = this.#circumstances
+    const { ending } = this.#replay
+    const failed = ending?.kind === 'failed' ? journal.get(ending.step) : undefined
+    if (journal.header.pivot !== 'passed' || failed === undefined || failed.compensating)
+      return false
+    const later = journal.entries.filter(({ order = -1 }) => order > (failed.order ?? 0))
+    const entry = journal.set(failed, {
+      order: undefined,
+      failure: undefined,
+      endedAtMs: undefined,
+    })
+    for (const each of later) journal.set(each, { order: undefined })
+    this.#replay = await Replay.of(source, journal)
+    if (later.length === 0) return true
+    const names = later.map(({ name }) => `'${name}'`).join(', ')
+    halt(
+      journal,
+      entry,
+      now.earliestMs,
+      toStoredText(`${names} ran after it failed. ${failed.failure?.message}`),
+    )
+    for (const each of this.#replay.unreached) journal.set(each, { isDetached: true })
+    this.#replay = await Replay.of(source, journal)
     return true
   }
 
@@ -324,8 +354,7 @@ class Planner {
     let first: { entry: Entry; atMs: number; event: PendingEvent | undefined } | undefined
     for (const request of timers) {
       const { dueAtMs = 0 } = journal.get(request.name) ?? this.#beginTimer(request)
-      // An event that is stored when the timeout is examined wins, even if the worker is late.
-      const event = await this.#findEvent(request)
+      const event = await this.#findEvent(request, dueAtMs)
       if (event === undefined && !this.#isDue(dueAtMs)) continue
       if (event === undefined && request.kind === 'wait' && this.#circumstances.isInTransaction) {
         this.#hasDueWork = true
@@ -354,13 +383,17 @@ class Planner {
     return entry
   }
 
-  async #findEvent({ name, types, match }: TimerRequest): Promise<PendingEvent | undefined> {
+  /** The time at which an event arrived decides, so the result does not depend on how late the worker is. */
+  async #findEvent(
+    { name, types, match }: TimerRequest,
+    dueAtMs: number,
+  ): Promise<PendingEvent | undefined> {
     const { inbox, source, now } = this.#circumstances
     const journal = this.#journal
     let error: string | undefined
     for (const event of inbox.events) {
       if (!types.includes(event.type) || journal.takenEvents.includes(event.number)) continue
-      if (event.receivedAtMs > this.#timeoutAtMs) continue
+      if (event.receivedAtMs > Math.min(dueAtMs, this.#timeoutAtMs)) continue
       try {
         const parsed = await parseEvent(source.workflow, event)
         // The function was declared for these types.
@@ -385,8 +418,15 @@ class Planner {
     return undefined
   }
 
-  async #end(): Promise<Next> {
+  /** A step that has lost a race can finish its attempt. To start or repeat it now could contradict what the function has done. */
+  async #end(steps: readonly Request[]): Promise<Next | undefined> {
     const { ending } = this.#replay
+    const left = steps.find(({ name }) => this.#journal.get(name)?.isInFlight !== true)
+    if (left !== undefined)
+      throw workflowValues.invalidValue(
+        `The function has ended, but step '${left.name}' has not. Await every step. To limit its time, use its \`timeout\` and \`retry\` instead of a race`,
+      )
+    if (steps.length > 0) return undefined
     if (ending?.kind === 'returned')
       return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')

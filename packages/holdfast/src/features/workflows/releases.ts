@@ -49,6 +49,7 @@ interface StoredRun extends Pick<ReplaySource, 'runId' | 'input' | 'version'> {
   readonly checkpoint: string
   readonly archive: string | null
   readonly status: string
+  readonly eventTypes: readonly string[]
 }
 
 const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
@@ -75,6 +76,7 @@ const SELECT_CHILDREN = `
 
 const SELECT_RUNS = `
   select run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
+    array(select distinct type from hf.workflow_event where run = job.id and wakes > 0) as "eventTypes",
     case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
   from json_to_recordset($2::text::json) as given(tenant text, id uuid) join hf.job using (tenant, id) where name = $1 and not is_canceled`
 
@@ -121,14 +123,13 @@ export async function checkRuns(
   )
   for (const each of new Set([...service.workflows, ...stored].map(({ name }) => name))) {
     const name = WORKFLOW_JOB_PREFIX + each
-    if (isSample) await check(name, await query<Key>(SELECT_SAMPLE, name))
-    for (
-      let last: Key | undefined = { tenant: '', id: '0'.repeat(32) };
-      !isSample && last !== undefined;
-    ) {
-      const keys: Key[] = await query<Key>(SELECT_PAGE, name, last.tenant, last.id)
+    let keys = await (isSample
+      ? query<Key>(SELECT_SAMPLE, name)
+      : query<Key>(SELECT_PAGE, name, '', '0'.repeat(32)))
+    while (keys.length > 0) {
       await check(name, keys)
-      last = keys.at(SAMPLE.runs - 1)
+      const last = keys.at(-1)
+      keys = isSample ? [] : await query<Key>(SELECT_PAGE, name, last?.tenant, last?.id)
     }
   }
   return result
@@ -146,6 +147,7 @@ async function findProblem(
     { ...run, service, workflow, principal: run.principal ?? undefined },
     journal,
   )
+  replay.checkEventTypes(run.eventTypes)
   // A compensation needs only the steps that the run has.
   return journal.header.failure === undefined && run.status !== 'completed'
     ? replay.problem
@@ -191,6 +193,11 @@ const PARK = `
   update hf.job set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
   where name = $1 and run_id = $2 and status = 'scheduled' and ${isHeldSql()}`
 
+// The new release may repair them, so they need not wait for their next offer.
+const OFFER_PARKED = `
+  update hf.job set wake_at = now() where ${isHeldSql()} and ctid = any(array(
+    select ctid from hf.job where status = 'parked' and name = any($1::text[]) and wake_at > now() limit ${SAMPLE.runs} for no key update skip locked))`
+
 /** Checks and registers the release of a service that is starting. @throws the errors of `checkRelease` */
 export async function admitRelease({
   database,
@@ -200,6 +207,7 @@ export async function admitRelease({
   const stranded = await checkRelease(database, service)
   const names = service.workflows.map(({ name }) => name)
   if (names.length > 0) await database.query(REGISTER, [hashOf(service), names])
+  await database.query(OFFER_PARKED, [service.workflows.map(({ job }) => job.name)])
   for (const { name, id, problem } of stranded) {
     const detail = CANNOT_CONTINUE + problem
     await database.query(PARK, [WORKFLOW_JOB_PREFIX + name, id, detail])

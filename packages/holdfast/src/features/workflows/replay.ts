@@ -95,7 +95,7 @@ class StepPromise {
   }
 
   finally(callback: () => void): Promise<unknown> {
-    return this.then().finally(callback)
+    return this.then((value) => value).finally(callback)
   }
 }
 
@@ -120,11 +120,14 @@ export class Replay {
   readonly #hasPassedPivot: boolean
   #newPromises: StepPromise[] = []
   #isRunning = true
+  /** True while the function may be at a line that an earlier execution has passed. */
+  #isPast: boolean
 
   private constructor(source: ReplaySource, journal: Journal) {
     this.#source = source
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
+    this.#isPast = journal.size > 0
     this.#hasPassedPivot = journal.header.pivot === 'passed'
   }
 
@@ -142,7 +145,8 @@ export class Replay {
       if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
       await replay.deliver(entry)
     }
-    const missed = [...replay.#unreached.values()].toSorted((a, b) => a.position - b.position)[0]
+    replay.#isPast = journal.entries.some(({ isDetached }) => isDetached)
+    const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
     const [instead] = replay.#open.keys()
     if (missed !== undefined)
       replay.misfit ??=
@@ -161,9 +165,23 @@ export class Replay {
     return [...this.#open.values()].map(({ request }) => request)
   }
 
+  /** The entries that the function should have asked for, but has not. */
+  get unreached(): readonly Entry[] {
+    return [...this.#unreached.values()].filter(({ isDetached }) => isDetached !== true)
+  }
+
   /** The names of the entries that record where `since` has returned true. */
   get changes(): readonly string[] {
     return [...this.#changes.keys()].filter((name) => this.#changes.get(name))
+  }
+
+  /** An event whose type was renamed would never end the wait that it was sent for. */
+  checkEventTypes(types: readonly string[]): void {
+    const unknown = types.find((each) => !Object.hasOwn(this.#source.workflow.events, each))
+    if (unknown !== undefined)
+      this.reportMistake(
+        `The run holds an event '${unknown}', which is not in \`events\`. Keep that type, and wait for it too`,
+      )
   }
 
   reportMistake(mistake: string): void {
@@ -344,12 +362,11 @@ export class Replay {
     throw new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: `the run was aborted: ${code}` })
   }
 
-  /** A run has passed this line in an older release if it has later entries, but none for the change. */
+  /** A release that has the change records it when it passes this line, so without an entry an older one has passed it. */
   #since(change: string): boolean {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
-    const isApplied =
-      this.#changes.get(name) ?? (this.#unreached.delete(name) || this.#unreached.size === 0)
+    const isApplied = this.#changes.get(name) ?? (this.#unreached.delete(name) || !this.#isPast)
     this.#changes.set(name, isApplied)
     return isApplied
   }
@@ -366,16 +383,21 @@ export function reportUnreplayable(source: string): void {
   scope.mistake ??= `The function uses ${source} ${describePosition(scope)}, which a replay cannot repeat. Move it into a step, as in \`await w.step('name', () => ${source})\``
 }
 
-/** Parks the run if its function races a wait, which could lose and still take an event. */
+/** Parks the run if its function uses a race as a timeout. The loser would go on, and take an event or have an effect. */
 export function reportRace(values: readonly unknown[]): void {
   const scope = currentContext()?.workflowScope
-  const wait = values.find((each) => each instanceof StepPromise && each.kind === 'wait')
-  if (scope !== undefined && wait instanceof StepPromise)
-    scope.mistake ??= `Step '${wait.name}' is in a race, and would still take an event after it has lost. Use one \`wait\` with several types and a \`timeout\``
+  const timer = values.find(
+    (each) => each instanceof StepPromise && ['wait', 'sleep'].includes(each.kind),
+  )
+  if (scope === undefined || !(timer instanceof StepPromise)) return
+  scope.mistake ??= `Step '${timer.name}' is in a race, whose loser would go on. Use one \`wait\` with several types and a \`timeout\`, or the \`timeout\` and \`retry\` of the step or the child`
+}
+
+function describe({ kind, target }: Entry | Request): string {
+  return `${kind} ${target ?? ''}`.trim()
 }
 
 function findDifference(entry: Entry, request: Request, isCommitted: boolean): string | undefined {
-  const describe = ({ kind, target }: Entry | Request): string => `${kind} ${target ?? ''}`.trim()
   if (describe(entry) !== describe(request))
     return `was a \`${describe(entry)}\`, and is now a \`${describe(request)}\``
   const isPossible = mayNeedUndo(entry) || entry.wasRefused === true

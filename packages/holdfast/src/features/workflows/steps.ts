@@ -32,7 +32,7 @@ export interface StepEnvironment {
   readonly workflowName: string
   readonly output: OutputWriter
   /** Returns the key of a step in the current cycle (A2). */
-  keyOf(step: string): string
+  readonly keyOf: (step: string) => string
 }
 
 /** Why a step has to stop. */

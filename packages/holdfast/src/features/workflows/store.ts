@@ -101,14 +101,12 @@ const ARCHIVE = `
 // W3 in `output-writer.ts`.
 const ASSERT_CHUNKS = `select hf.assert_job_held(count(*) >= $3::int) from hf.workflow_output where run = $1::uuid and step = $2`
 
-// Events that no wait ever takes must not fill up a run that never ends.
 const BEGIN_CYCLE = `
-  with steps as (delete from hf.workflow_step where run = $1::uuid), output as (delete from hf.workflow_output where run = $1::uuid)
-  delete from hf.workflow_event where run = $1::uuid and received_at < ${inMs('(-$2::float8)')}`
+  with steps as (delete from hf.workflow_step where run = $1::uuid) delete from hf.workflow_output where run = $1::uuid`
 
 /** Returns the save of a journal, which it may mark as archived. */
 export function toSave(journal: Journal, options: SaveOptions): Save {
-  const { lease, job, inbox, next, timeoutMs, nowMs } = options
+  const { lease, inbox, next, timeoutMs, nowMs } = options
   const { name, tenant, id, owner } = lease
   const statements: Statement[] = []
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
@@ -123,7 +121,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
     })
-    add(BEGIN_CYCLE, id, job.retentionMs)
+    add(BEGIN_CYCLE, id)
   } else if (checkpoint.length > CHECKPOINT_CHARS_MAX && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
     add(
@@ -200,11 +198,12 @@ function columnsByStatus(
   given: Given,
 ): Record<Row['next_status'], Readonly<Record<string, string>>> {
   const crashes = `case when ${given('has_advanced')} then 0 else job.crashes end`
+  const isWoken = `job.wakes <> ${given('seen_wakes')}`
   const released = { owner: 'null', priority: given('priority'), crashes }
   const waiting = (status: string): Record<string, string> => ({
     ...released,
-    status: `case when job.wakes <> ${given('seen_wakes')} then 'ready' else '${status}' end`,
-    wake_at: `case when job.wakes <> ${given('seen_wakes')} then clock_timestamp()
+    status: `case when ${isWoken} then 'ready' else '${status}' end`,
+    wake_at: `case when ${isWoken} then clock_timestamp()
       when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp()) end`,
   })
   return {
@@ -260,9 +259,11 @@ const savesByStatus = new Map<
   { readonly text: string; readonly columns: readonly (keyof Row)[] }
 >()
 
+const placeholder: Given = (column) =>
+  `{${column}}::${column === 'checkpoint' ? 'text::' : ''}${TYPES[column]}`
+
 function buildSave(status: Row['next_status']): { text: string; columns: (keyof Row)[] } {
-  const given: Given = (column) =>
-    `{${column}}::${column === 'checkpoint' ? 'text::' : ''}${TYPES[column]}`
+  const given = placeholder
   // See `features/jobs/lease.ts` for why it is an upsert.
   const text = `
     with held as (

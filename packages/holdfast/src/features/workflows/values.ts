@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import { isHoldfastError } from '../../base/errors/index.ts'
-import { toDate } from '../../base/world/index.ts'
+import { parseDateMs, toDate } from '../../base/world/index.ts'
 import { describeError, StoredValues } from '../../execution/background/index.ts'
 import type { Job } from '../../model/index.ts'
 import { isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
@@ -68,7 +68,7 @@ function revive(_key: string, json: unknown): unknown {
   if (Array.isArray(json)) return Array.from(json)
   if (!isPlainObject(json)) return json
   // oxlint-disable-next-line no-restricted-globals -- It parses a stored time, and reads no clock.
-  if ('~date' in json) return toDate(Date.parse(String(json['~date'])))
+  if ('~date' in json) return toDate(parseDateMs(String(json['~date'])) ?? NaN)
   if ('~bigint' in json) return BigInt(String(json['~bigint']))
   if ('~number' in json) return Number(json['~number'])
   if ('~undefined' in json) return undefined

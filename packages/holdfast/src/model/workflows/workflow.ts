@@ -181,6 +181,7 @@ export function workflow<
   Tx,
   I extends Schema,
   R,
+  // oxlint-disable-next-line typescript/no-generated-empty-object-type -- By default, it has no events.
   Events extends EventTable = Record<never, never>,
   O extends Schema = Schema<never, never>,
   IsSharded extends boolean = false,

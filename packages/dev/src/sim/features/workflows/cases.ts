@@ -19,7 +19,6 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import type { FaultKind } from '../../kernel/faults/fault.ts'
-import { WORKFLOW_CASES, type WorkflowCase } from './coverage.ts'
 import type { Refusals } from './refusals.ts'
 
 /** What a run reports about itself or about one of its steps. */
@@ -52,6 +51,23 @@ export const refuseWith = (code: string): StepFault => ({
   kind: 'workflow-refusal',
   detail: ` ${code}`,
 })
+
+/** The cases, in the order in which they are reported. */
+export const WORKFLOW_CASES = [
+  'business-error',
+  'lost-response',
+  'crash-before',
+  'crash-after',
+  'cancel',
+  'compensation',
+  'overtaking-compensation',
+  'compensation-lost-response',
+  'compensation-crash-before',
+  'compensation-crash-after',
+] as const
+
+/** Something that can happen to a workflow step, and that the simulator forces. */
+export type WorkflowCase = (typeof WORKFLOW_CASES)[number]
 
 /** A step of one run, with what the simulator can do to it. */
 export interface TestedStep extends Pick<WorkflowEvent, 'target' | 'compensation' | 'isPivot'> {

@@ -6,24 +6,7 @@
  *   V2. Every declared workflow is listed. A step that no run has reached is unknown, and so is not.
  */
 import { addRows, type CaseCoverage, rateCase } from '../case-coverage.ts'
-import type { TestedStep } from './cases.ts'
-
-/** The cases, in the order in which they are reported. */
-export const WORKFLOW_CASES = [
-  'business-error',
-  'lost-response',
-  'crash-before',
-  'crash-after',
-  'cancel',
-  'compensation',
-  'overtaking-compensation',
-  'compensation-lost-response',
-  'compensation-crash-before',
-  'compensation-crash-after',
-] as const
-
-/** Something that can happen to a workflow step, and that the simulator forces. */
-export type WorkflowCase = (typeof WORKFLOW_CASES)[number]
+import { type TestedStep, WORKFLOW_CASES, type WorkflowCase } from './cases.ts'
 
 /** How the steps of one group were tested. */
 export interface WorkflowStepCoverage {

@@ -9,8 +9,8 @@
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
-import { FAULTS, nameFault, type StepFault, type TestedStep } from './cases.ts'
-import type { WorkflowCase, WorkflowCoverageCounter } from './coverage.ts'
+import { FAULTS, nameFault, type StepFault, type TestedStep, type WorkflowCase } from './cases.ts'
+import type { WorkflowCoverageCounter } from './coverage.ts'
 import { WorkflowHistory, type WorkflowProblem } from './history.ts'
 
 /** How long a crashed process stays down, in milliseconds. */
