@@ -220,3 +220,7 @@ test('each mutant names a test that exists', () => {
   assert.ok(named.length > 0)
   assert.deepEqual(unknown, [])
 })
+
+test('the guide to workflows has at most 2,500 words', () => {
+  assert.ok(page('docs/build/workflows.md').trim().split(/\s+/).length <= 2_500)
+})

@@ -85,7 +85,7 @@ test('exhaustive crashes include a move, and hit the service and its shards', as
   const crashed = coverage
     .filter(({ faults }) => (faults['crash'] ?? 0) > 0)
     .map(({ target }) => target)
-  for (const target of ['bank', 'db:bank']) assert.ok(crashed.includes(target), target)
+  for (const target of ['bank', 'db:bank']) assert.ok(crashed.includes(target), crashed.join())
 })
 
 test('a move finishes after a crash of the mover at each commit, or a revert at each step', async () => {
