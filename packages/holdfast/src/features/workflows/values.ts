@@ -67,7 +67,6 @@ function revive(_key: string, json: unknown): unknown {
   // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.
   if (Array.isArray(json)) return Array.from(json)
   if (!isPlainObject(json)) return json
-  // oxlint-disable-next-line no-restricted-globals -- It parses a stored time, and reads no clock.
   if ('~date' in json) return toDate(parseDateMs(String(json['~date'])) ?? NaN)
   if ('~bigint' in json) return BigInt(String(json['~bigint']))
   if ('~number' in json) return Number(json['~number'])
