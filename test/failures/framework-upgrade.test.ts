@@ -74,10 +74,10 @@ test('with the protection: work finishes while the migration waits, and on the s
   await waitForRow(urls.orders, waitingFor('PgSleep'))
 
   await place(running, 'a')
-  await waitForRow(urls.orders, 'select from effect having count(*) = 5')
+  await waitForRow(urls.orders, 'select from effect having count(*) = 6')
 
   await backup[Symbol.asyncDispose]()
   assert.equal(await migration, 1)
   await place(running, 'b')
-  await waitForRow(urls.orders, 'select from effect having count(*) = 10')
+  await waitForRow(urls.orders, 'select from effect having count(*) = 12')
 })

@@ -241,7 +241,7 @@ describe('a sharded service', () => {
     await before.drain()
 
     const { call } = await rig.start()
-    await source.query(`update hf.workflow_event set type = 'sent-' || type`)
+    await source.query(`update hf.workflow_event set type = 'noted'`)
     await assert.rejects(rig.move(1, 'a', 'b'), { fix: /It has events but has not started/ })
     await call(carts.checkout, { customer: onB, note: 'early' })
     await rig.waitForNotes('a', onB, ['reserved'])

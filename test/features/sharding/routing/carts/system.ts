@@ -78,7 +78,10 @@ export const checkout = workflow(carts, database, {
   input: Note,
   id: ({ note }) => note,
   shardBy: ({ input }) => input.customer,
-  events: { paid: on(carts.paid, ({ note }) => note, { shardBy: ({ event }) => event.customer }) },
+  events: {
+    paid: on(carts.paid, ({ note }) => note, { shardBy: ({ event }) => event.customer }),
+    noted: Note,
+  },
   async run(w, { customer }) {
     await w.transaction('reserve', ({ tx }) => record(tx, customer, 'reserved'), {
       compensate: ({ tx }) => record(tx, customer, 'released'),
