@@ -334,7 +334,7 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       let phase = 'waiting'
       const wrap = intercepting(async (text, send) => {
-        if (phase === 'waiting' && text.includes('assert_job_held(exists')) phase = 'saving'
+        if (phase === 'waiting' && text.includes('assert_job_held(false)')) phase = 'saving'
         if (phase !== 'saving' || !/^commit/i.test(text)) return send()
         phase = 'lost'
         if (isApplied) await send()

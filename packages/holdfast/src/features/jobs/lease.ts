@@ -19,14 +19,27 @@ export interface JobLease extends Lease {
 const RENEW = renewSql('job')
 const SAVE_PROGRESS = 'progress = coalesce($5::text::jsonb, job.progress)'
 
-// An upsert finds its row by the primary key whatever the statistics say, and takes no predicate lock
-// under serializable. If it inserts a row instead, the assertion rolls that back.
-const fencedSql = (assignments: string): string => `
-  with held as (
-    insert into hf.job as job (name, tenant, id, status) values ($1, $2, $3, 'canceled')
-    on conflict (name, tenant, id) do update set ${SAVE_PROGRESS}, ${assignments}
-    where job.owner = $4 and not job.is_canceled and job.commits >= $6 returning status)
-  select hf.assert_job_held(exists (select from held where status <> 'canceled'))`
+const FAIL = 'hf.assert_job_held(false) is null'
+
+/**
+ * Returns a statement that updates the row `job` with the given key, and fails unless that meets the condition.
+ *
+ * An upsert finds its row by the primary key whatever the statistics say, and takes no predicate lock
+ * under serializable. If it inserts a row instead, the assertion rolls that back.
+ */
+export function updateHeldSql(key: string, assignments: string, condition: string): string {
+  return `
+    insert into hf.job as job (name, tenant, id, status) values (${key}, 'canceled')
+    on conflict (name, tenant, id) do update set ${assignments} where case when ${condition} then true else ${FAIL} end
+    returning case when status = 'canceled' then ${FAIL} end`
+}
+
+const fencedSql = (assignments: string): string =>
+  updateHeldSql(
+    '$1, $2, $3',
+    `${SAVE_PROGRESS}, ${assignments}`,
+    'job.owner = $4 and not job.is_canceled and job.commits >= $6',
+  )
 
 const IS_SAME = 'job.checkpoint::text is not distinct from $7::text'
 

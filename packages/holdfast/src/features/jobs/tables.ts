@@ -13,13 +13,9 @@ export const HAS_UNIQUE_KEY = 'unique_key is not null and expires_at is null'
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
 
-const childStateSql = (
-  row: string,
-): string => `(case when ${row}expires_at is null then (${row}is_canceled or ${row}cancel_reason is not null)::int
-  when ${row}status = 'completed' and ${row}error is null then ${CHILD_STATES.completed} else ${CHILD_STATES.failed} end)`
-
 /** What a parent needs to know about a child. */
-export const CHILD_STATE_SQL: string = childStateSql('')
+export const CHILD_STATE_SQL: string = `(case when expires_at is null then (is_canceled or cancel_reason is not null)::int
+  when status = 'completed' and error is null then ${CHILD_STATES.completed} else ${CHILD_STATES.failed} end)`
 
 /** Returns the assignments that tell the run `job` of a change, and make it ready if it waits or may be unparked. */
 export function wakeSql(mayUnpark: string = `job.crashes < ${CRASHES_PARKED}`): string {
@@ -109,14 +105,15 @@ end $$;
 
 create function hf.end_child_job() returns trigger language plpgsql set enable_seqscan = off as $$
 begin
-  update hf.job as job set ${wakeSql()}
-  where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
+  if new.expires_at is not null and old.expires_at is null and (new.parent->>'wakes' = 'always'
+    or new.parent->>'wakes' = 'on-failure' and (new.status <> 'completed' or new.error is not null)) then
+    update hf.job as job set ${wakeSql()}
+    where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
+  end if;
   return null;
 end $$;
-create trigger job_ended after update of expires_at on hf.job for each row
-  when (new.parent is not null and new.expires_at is not null and old.expires_at is null
-    and (new.parent->>'wakes' = 'always' or new.parent->>'wakes' = 'on-failure' and ${childStateSql('new.')} = ${CHILD_STATES.failed}))
-  execute function hf.end_child_job();
+-- Every statement parses the condition of a trigger, so it is short.
+create trigger job_ended after update of expires_at on hf.job for each row when (new.parent is not null) execute function hf.end_child_job();
 `
 
 /** See `Feature.migrations` for the rules. */

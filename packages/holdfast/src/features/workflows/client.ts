@@ -113,7 +113,7 @@ export interface NewRun {
   readonly key: string
   readonly input: string | undefined
   readonly fingerprint: string | undefined
-  readonly idempotency_key: string | undefined
+  readonly idempotencyKey: string | undefined
 }
 
 /** Validates the input of a run. A child has an `idempotencyKey`. @throws HF_WORKFLOW_INVALID (effect none) */
@@ -140,7 +140,7 @@ export async function toRunRow(
     key,
     input: text,
     fingerprint: digest && Buffer.from(digest).toString('base64'),
-    idempotency_key: idempotencyKey,
+    idempotencyKey,
   }
 }
 
@@ -148,18 +148,23 @@ const STARTED_COLUMNS =
   'version, context, parent, retention_ms, account, checkpoint, key, input, status, wake_at, enqueued_at'
 
 // The microseconds keep the order of a batch. JSON is passed as text, which every driver leaves alone.
-const INSERT = `
+const insertSql = (given: string): string => `
   insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS})
-  select $1::text, $2::text, id, run_id, $3::int,
-    $4::text::jsonb || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key, 'fingerprint', fingerprint)),
-    $5::text::jsonb, $6::float8, $7::text, $8::text::json, key, input::json, 'ready', moment + (ordinality - 1) * interval '1 microsecond', moment
-  from clock_timestamp() as moment, rows from (json_to_recordset($9::text::json)
-    as (id uuid, run_id text, key text, input text, fingerprint text, idempotency_key text)) with ordinality as given
-  on conflict (name, tenant, id)`
+  select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text, $7::text::json,
+    key, input::json, 'ready', clock_timestamp() + position * interval '1 microsecond', clock_timestamp()
+  from (${given}) as given(id, run_id, key, input, context, position) on conflict (name, tenant, id)`
 
-const INSERT_NEW = `${INSERT} do nothing returning id::text`
+// Setting up a scan of JSON would cost as much as inserting the run.
+const ONE_RUN = 'select $8::text::uuid, $9::text, $10::text, $11::text, $12::text, 0'
 
-const REPLACE_UNMATCHED = `${INSERT} do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+const MANY_RUNS = `
+  select (run->>0)::uuid, run->>1, run->>2, run->>3, run->>4, ordinality - 1
+  from json_array_elements($8::text::json) with ordinality as runs(run)`
+
+const INSERT_ONE = `${insertSql(ONE_RUN)} do nothing returning id::text`
+const INSERT_MANY = `${insertSql(MANY_RUNS)} do nothing returning id::text`
+
+const REPLACE_UNMATCHED = `${insertSql(MANY_RUNS)} do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
     bucket = excluded.bucket, expires_at = null
   where job.status = 'unmatched' and job.expires_at > now() returning id::text, wakes > 0 as "hasEvents"`
 
@@ -180,21 +185,26 @@ export async function insertRuns(
   const { name, version, retentionMs } = workflow.job
   const tenant = principal?.tenant ?? ''
   const trace = currentContext()?.trace
-  const context = JSON.stringify({ traceparent: trace && formatTraceparent(trace), principal })
+  const traceparent = trace && formatTraceparent(trace)
   const checkpoint: Checkpoint = { cycle: 0, timeoutMs: workflow.timeoutMs }
   const shared = [
     name,
     tenant,
     version,
-    context,
     parent ? JSON.stringify(parent) : null,
     retentionMs,
+    accountNameOf(principal) ?? '',
+    JSON.stringify(checkpoint),
   ]
   const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
   const started = new Set<NewRun>()
   const insert = async (text: string): Promise<void> => {
-    const given = JSON.stringify([...pending.values()].toReversed())
-    const params = [...shared, accountNameOf(principal) ?? '', JSON.stringify(checkpoint), given]
+    const given = [...pending.values()].toReversed().map((row) => {
+      const { idempotencyKey, fingerprint } = row
+      const context = JSON.stringify({ traceparent, principal, idempotencyKey, fingerprint })
+      return [row.id, row.run_id, row.key, row.input ?? null, context]
+    })
+    const params = [...shared, ...(text === INSERT_ONE ? given.flat() : [JSON.stringify(given)])]
     const inserted = await plannedOnce.query<{ id: string; hasEvents?: boolean }>(text, params)
     for (const { id, hasEvents } of inserted.rows) {
       if (hasEvents === true) await executor.query(ADOPT_EVENTS, [id])
@@ -203,7 +213,7 @@ export async function insertRuns(
       pending.delete(id)
     }
   }
-  await insert(INSERT_NEW)
+  await insert(pending.size === 1 ? INSERT_ONE : INSERT_MANY)
   if (pending.size > 0) {
     await executor.query(DELETE_EXPIRED, [name, tenant, JSON.stringify([...pending.keys()])])
     await insert(REPLACE_UNMATCHED)

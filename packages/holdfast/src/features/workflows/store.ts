@@ -20,6 +20,7 @@ import {
 } from '../../db/index.ts'
 import type { Lease } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
+import { updateHeldSql } from '../jobs/index.ts'
 import { type Checkpoint, type Entry, Journal } from './journal.ts'
 import type { Inbox, Next } from './planner.ts'
 
@@ -34,16 +35,16 @@ interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
   readonly depends_on_events: boolean
   readonly checkpoint: string
   readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
-  readonly wake_ms: number | null
+  readonly wake_ms: number | undefined
   readonly priority: number
   readonly has_advanced: boolean
-  readonly error: string | null
+  readonly error: string | undefined
   readonly failures: number
-  readonly since_ms: number | null
-  readonly result: string | null
+  readonly since_ms: number | undefined
+  readonly result: string | undefined
   /** The input of the next cycle, if `version` is set. */
-  readonly input: string | null
-  readonly version: number | null
+  readonly input: string | undefined
+  readonly version: number | undefined
 }
 
 const TYPES: Readonly<Record<keyof Row, string>> = {
@@ -162,24 +163,32 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
     ? []
     : journal.failingEntries.toSorted((one, other) => one.setback.sinceMs - other.setback.sinceMs)
   const columns = {
-    wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : null,
+    wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : undefined,
     priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
     has_advanced: journal.notices.some(({ change }) =>
       ['step-completed', 'step-compensated'].includes(change),
     ),
-    error: failing === undefined ? null : `Step '${failing.name}': ${failing.setback.error}`,
+    error: failing === undefined ? undefined : `Step '${failing.name}': ${failing.setback.error}`,
     failures: failing?.setback.failures ?? 0,
-    since_ms: failing?.setback.sinceMs ?? null,
-    result: null,
-    input: next.kind === 'again' ? (next.input.text ?? null) : null,
-    version: next.kind === 'again' ? job.version : null,
+    since_ms: failing?.setback.sinceMs,
+    result: undefined,
+    input: next.kind === 'again' ? next.input.text : undefined,
+    version: next.kind === 'again' ? job.version : undefined,
   }
   if (next.kind === 'finish') {
-    const error = journal.header.failure?.message ?? null
-    return { ...columns, next_status: 'completed', error, result: next.result || null } as const
+    const error = journal.header.failure?.message
+    return {
+      ...columns,
+      next_status: 'completed',
+      error,
+      result: next.result || undefined,
+    } as const
   }
   if (next.kind === 'park') {
-    const times = { since_ms: parked.sinceMs, wake_ms: next.needsOperator ? null : parked.untilMs }
+    const times = {
+      since_ms: parked.sinceMs,
+      wake_ms: next.needsOperator ? undefined : parked.untilMs,
+    }
     return { ...columns, ...times, next_status: 'parked', error: next.reason } as const
   }
   const statuses = {
@@ -264,12 +273,8 @@ const placeholder: Given = (column) =>
 
 function buildSave(status: Row['next_status']): { text: string; columns: (keyof Row)[] } {
   const given = placeholder
-  // See `features/jobs/lease.ts` for why it is an upsert.
-  const text = `
-    with held as (
-      insert into hf.job as job (name, tenant, id, status) values (${given('name')}, ${given('tenant')}, ${given('id')}, 'canceled')
-      on conflict (name, tenant, id) do update set ${assignmentsSql(given, status)} where ${guardSql(given)} returning status)
-    select hf.assert_job_held(exists (select from held where status <> 'canceled'))`
+  const key = `${given('name')}, ${given('tenant')}, ${given('id')}`
+  const text = updateHeldSql(key, assignmentsSql(given, status), guardSql(given))
   const columns = COLUMNS.filter((each) => text.includes(`{${each}}`))
   return {
     text: columns.reduce(
@@ -285,7 +290,7 @@ export function toStatements({ row, statements }: Save): readonly Statement[] {
   const save = savesByStatus.get(row.next_status) ?? buildSave(row.next_status)
   savesByStatus.set(row.next_status, save)
   return [
-    { text: save.text, params: save.columns.map((each) => row[each]), isPlannedOnce: true },
+    { text: save.text, params: save.columns.map((each) => row[each] ?? null), isPlannedOnce: true },
     ...statements,
   ]
 }
