@@ -45,7 +45,8 @@ export function tarballOf(name: (typeof VENDORED)[number]): string {
 /** The npm scripts of every project. */
 export const SCRIPTS = {
   dev: 'holdfast dev',
-  start: 'node main.ts',
+  // npm passes SIGTERM only to its shell, which `exec` replaces. Windows has no `exec`.
+  start: 'exec node main.ts || node main.ts',
   check: 'tsc',
   test: 'node --test',
   sim: 'holdfast sim',

@@ -78,7 +78,8 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
   return system.services
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map((service) => {
-      const own = combineSettings(settings, settings.services?.[service.name] ?? {})
+      const given = combineSettings(settings, settings.services?.[service.name] ?? {})
+      const own = { ...given, environment: { ...LONG_SHUTDOWN, ...given.environment } }
       const config = readOwnConfig(system, own)
       assertCompleteOAuth(system, service, own)
       const targets = listDirectTargets(system, service)
@@ -173,6 +174,12 @@ function webhookVariables({ name, contract }: Service): readonly string[] {
   return Object.values(contract['~contract'].operations)
     .filter((each) => each.kind !== 'event' && each.http?.webhook !== undefined)
     .map((each) => webhookSecretVariable(`${name}.${each.name}`))
+}
+
+/** The generated files also set the time until a kill, so they need not fit the 10 seconds of the defaults. */
+const LONG_SHUTDOWN: Readonly<Record<string, string>> = {
+  HOLDFAST_SHUTDOWN_DELAY_MS: '12000',
+  HOLDFAST_SHUTDOWN_GRACE_MS: '25000',
 }
 
 /** Time to release leases, close connections and flush telemetry. */

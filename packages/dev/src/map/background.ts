@@ -206,8 +206,9 @@ function buildJobs(owner: Service): readonly JobNode[] {
 }
 
 function buildQueue(owner: Service, job: Job): QueueNode {
-  const { service, workflow: name = job.name, version, retry, concurrency, rate, breaker } = job
-  const [id, calls] = [jobOperation(job), listAssumedCalls(owner)]
+  const { workflow: name = job.name, version, retry, concurrency, rate, breaker } = job
+  const service = owner.name
+  const [id, calls] = [jobOperation(service, job), listAssumedCalls(owner)]
   return { id, service, name, version, concurrency, rate, calls, retry, breaker }
 }
 

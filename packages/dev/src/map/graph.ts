@@ -446,7 +446,7 @@ function describeIdempotencyKey(
 
 /** Groups services by migrations directory. Services with the same directory share one database. */
 function buildStores({ services }: System): Store[] {
-  const owners = Map.groupBy(services, ({ db }) => db.migrations.href)
+  const owners = Map.groupBy(services, ({ name, db }) => String(db.migrations ?? name))
   return [...owners.values()].map((each) => ({
     name: `db(${each.map(({ name }) => name).join('+')})`,
     owners: each.map(({ name }) => name),

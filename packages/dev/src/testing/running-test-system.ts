@@ -10,6 +10,7 @@ import {
   type Contract,
   durationMs,
   type ResponseStream,
+  standaloneWork,
   type System,
   toDate,
   toFetchResponse,
@@ -51,6 +52,15 @@ export async function openTestSystem(
   })
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
   return {
+    ...standaloneWork(system, async (service, work) => {
+      const run = runs.current
+      const query = async (text: string, params: readonly unknown[] = []) => {
+        // The statement determines the type of its rows.
+        const rows = (await run.query(service, text, params)) as never[]
+        return { rows, rowCount: rows.length }
+      }
+      return run.runAsClient(async () => work({ '~schema': 'hf', query }))
+    }),
     client: (contract, clientOptions) => createClient(runs, contract, clientOptions),
     fetch: async (path, request = {}) => {
       const run = runs.current

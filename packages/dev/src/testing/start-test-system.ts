@@ -1,13 +1,17 @@
 /**
  * Starts the test kit, and loads the simulator only then.
  */
-import type { System } from 'holdfast/internal'
+import type { DatabaseOptions } from 'holdfast'
+import { isSystem, type System, type WorkerDeclarations, workerSystem } from 'holdfast/internal'
 import type { TestSystem, TestSystemOptions } from './test-system.ts'
 
 /**
  * Starts some or all services of a system in this process, with their real SQL on PGlite, an in-memory
  * network and virtual time. The first start takes about a second per database, and `reset` takes
  * milliseconds. Real network access in a handler fails the test.
+ *
+ * In place of a system, pass the lists of `startWorker`, and as `migrations` the SQL of the application's tables.
+ * Its service is named `worker`.
  *
  * @throws HF_CONFIG_INVALID or HF_DECLARATION_INVALID if the options do not match the system,
  *   HF_MIGRATION_* as in `holdfast dev`, and an `Error` with the cause if a service does not start.
@@ -17,10 +21,13 @@ import type { TestSystem, TestSystemOptions } from './test-system.ts'
  * after(() => app.stop())
  */
 export async function startTestSystem(
-  system: System,
+  target: System | (WorkerDeclarations & Pick<DatabaseOptions, 'migrations'>),
   options: TestSystemOptions = {},
 ): Promise<TestSystem> {
   // A module that only declares a stub does not need the simulator.
   const { openTestSystem } = await import('./running-test-system.ts')
-  return openTestSystem(system, options)
+  return openTestSystem(
+    isSystem(target) ? target : workerSystem(target, target.migrations),
+    options,
+  )
 }

@@ -34,7 +34,11 @@ export function decodeRows(
   const rowCount = parseRowCount(response.tag)
   if (rowMode === 'object')
     return { rows: rows.map((values) => decodeObjectRow(columns, values)), rowCount }
-  return { rows: rows.map((values) => decodeArrayRow(columns, values)) as never[], rowCount }
+  const arrays = rows.map((values) => decodeArrayRow(columns, values))
+  if (rowMode === 'array') return { rows: arrays as never[], rowCount }
+  const toObject = (values: readonly unknown[]) =>
+    Object.fromEntries(columns.map(({ name }, at) => [name, values[at]]))
+  return { rows: arrays.map(toObject), rowCount }
 }
 
 /** Returns the number at the end of a command tag. */

@@ -5,7 +5,7 @@
  * entry points.
  */
 export { campaign, type Campaign, type CampaignOptions } from './campaign.ts'
-export { type InternalServeOptions, WRAP_NETWORK } from './wrap-network.ts'
+export { type InternalServeOptions, WRAP_NETWORK } from './internal-options.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin } from './http/origin.ts'
@@ -22,6 +22,7 @@ export {
   outbox,
   postgresOptionsOf,
   replicaOptionsOf,
+  fitPoolSizeOf,
 } from './node.ts'
 export { pgliteManifest, pgliteVersion } from './pglite/locate-package.ts'
 export { FileLock } from './pglite/file-lock.ts'
@@ -31,7 +32,9 @@ export type { DatabaseCredentials } from './postgres/credentials.ts'
 export { detectPoolerMode, type PoolerMode } from './postgres/pooler-mode.ts'
 export { REDIS_STREAMS } from './redis/guarantees.ts'
 export { createServiceHost } from './service-host.ts'
-export { interceptServe, serve, type ServeOptions } from './serve.ts'
+export { isPool, readPool, type RunningWorker, startWorker, type WorkerOptions } from './worker.ts'
+export { CONNECTION_LIMITS_SQL, connectionsPerInstance } from './postgres/pool-size.ts'
+export { configOf, interceptServe, serve, type ServeOptions } from './serve.ts'
 export { getArrayRowParser } from './sql-clients/array-row-parsers.ts'
 export { fromPg, fromPglite, fromPrisma } from './sql-clients/from-client.ts'
 export { guardClient } from './sql-clients/guard-client.ts'
@@ -52,5 +55,5 @@ export { toLineFields } from './telemetry/stdout-log.ts'
 export { mount, type MountedSystem } from './frameworks/mount-system.ts'
 export { EtcdClient, fieldOf } from './etcd/client.ts'
 export { assembleHost } from './assemble-host.ts'
-export { jobsIn, workflowsIn } from './jobs-in.ts'
+export { jobsIn, standaloneWork, type StandaloneWork, workflowsIn } from './jobs-in.ts'
 export { openServiceNetworks } from './service-networks.ts'

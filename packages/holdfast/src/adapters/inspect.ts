@@ -28,9 +28,10 @@ export async function inspectNats(options: NatsInspection): Promise<NatsState> {
 export async function inspectKafka(
   address: KafkaAddress,
   topic: Topic,
+  connection: object = {},
 ): Promise<TopicState | undefined> {
   const { inspect } = await importKafka<typeof import('./kafka/topic-admin.ts')>('topic-admin')
-  return inspect(address, topic)
+  return inspect(address, topic, connection)
 }
 
 /** Loads the optional Kafka client, and returns the function that reads a topic's history. @throws HF_CONFIG_INVALID */

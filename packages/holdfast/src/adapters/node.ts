@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Config } from '../host/index.ts'
 import { type Outbox, outboxOf } from '../execution/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
-import type { Contract, Service, System } from '../model/index.ts'
+import { type Contract, schemaNameOf, type Service, type System } from '../model/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import {
   type Network,
@@ -17,9 +17,10 @@ import {
 } from '../base/world/index.ts'
 import { applicationTracer } from './telemetry/joining-tracer.ts'
 import { connectPglite } from './pglite/pglite.ts'
-import { type CredentialsProvider, passwordFromFile } from './postgres/credentials.ts'
+import { passwordFromFile } from './postgres/credentials.ts'
 import { databaseExists, ensureDatabase } from './postgres/ensure-database.ts'
 import { connectPostgres, type PostgresOptions } from './postgres/pool.ts'
+import { fitPoolSize } from './postgres/pool-size.ts'
 import { addressOf, describeDatabase, parseUrl, withDatabase } from './postgres/url.ts'
 
 /** Creates a `World` from the Node.js clock, timers and random source, and the given network. */
@@ -29,8 +30,8 @@ export function nodeWorld(network: Network): World {
 
 /**
  * Opens the database of a service. In order of preference, this is the URL configured for the
- * service, a per-service database on the shared server, or an embedded database in the data
- * directory. A missing database is created unless `createIfMissing` is false.
+ * service, its schema in the shared database, or an embedded database in the data directory. An
+ * embedded database, or that of a shard without a URL, is created unless `createIfMissing` is false.
  *
  * @throws HF_DB_UNREACHABLE, HF_DB_IN_USE (effect none); HF_CONFIG_INVALID if the database is
  *   missing and `createIfMissing` is false.
@@ -38,66 +39,81 @@ export function nodeWorld(network: Network): World {
 export async function connectService(
   config: Config,
   service: Service,
-  { createIfMissing = true, credentials, shard }: ConnectOptions = {},
+  { createIfMissing = true, shard, poolSize = config.poolSize }: ConnectOptions = {},
 ): Promise<ConnectionPool> {
-  const postgres = postgresOptionsOf(config, service, credentials, shard)
-  const location = locate(config, service, shard)
+  const postgres = postgresOptionsOf(config, service, shard)
+  const { name, url } = locate(config, service, shard)
   if (postgres === undefined) {
-    const files = join(config.directory, 'db', location.name)
+    const files = join(config.directory, 'db', name)
     if (!createIfMissing && !existsSync(files)) throw missingDatabaseError(service, files, shard)
     return connectPglite({ directory: files })
   }
   const { databaseUrl } = config
-  if (databaseUrl !== undefined && location.url === undefined) {
-    const name = databaseNameOf(databaseUrl, location)
-    if (createIfMissing) await ensureDatabase(databaseUrl, name, postgres)
-    else if (!(await databaseExists(databaseUrl, name, postgres)))
-      throw missingDatabaseError(service, describeDatabase(databaseUrl, name), shard)
+  if (databaseUrl !== undefined && url === undefined) {
+    const database = databaseNameOf(databaseUrl, name)
+    if (createIfMissing) await ensureDatabase(databaseUrl, database, postgres)
+    else if (!(await databaseExists(databaseUrl, database, postgres)))
+      throw missingDatabaseError(service, describeDatabase(databaseUrl, database), shard)
   }
-  return connectPostgres(postgres)
+  return connectPostgres({ ...postgres, poolSize })
 }
 
-interface ConnectOptions {
+interface ConnectOptions extends Pick<PostgresOptions, 'poolSize'> {
   readonly createIfMissing?: boolean
   /** The shard of a sharded service. @defaultValue the first */
   readonly shard?: string | undefined
-  /** Takes precedence over a password file. */
-  readonly credentials?: CredentialsProvider | undefined
 }
 
 /** Returns how to connect to a service's database, or `undefined` if it is embedded. */
 export function postgresOptionsOf(
   config: Config,
   service: Service,
-  provider?: CredentialsProvider,
   shard?: string,
 ): PostgresOptions | undefined {
-  const { databaseUrl, poolSize } = config
-  const location = locate(config, service, shard)
+  const { databaseUrl, databaseUrls, poolSize } = config
+  const { name, passwordFile, ...location } = locate(config, service, shard)
   const url =
-    location.url ??
-    (databaseUrl && withDatabase(databaseUrl, databaseNameOf(databaseUrl, location)))
+    location.url ?? (databaseUrl && withDatabase(databaseUrl, databaseNameOf(databaseUrl, name)))
   if (url === undefined) return undefined
-  const file = location.passwordFile
-  const fallback = file === undefined ? undefined : passwordFromFile(file)
-  return { url, poolSize, credentials: async () => (await provider?.()) ?? fallback?.() }
+  const fallback = passwordFile === undefined ? undefined : passwordFromFile(passwordFile)
+  // All shards of a service need the same schema.
+  const schema = schemaNameOf(service)
+  const isAsGiven =
+    databaseUrl === undefined || databaseUrls.has(service.name) || schema === 'public'
+  return {
+    url,
+    poolSize,
+    schemaName: isAsGiven ? undefined : schema,
+    driver: config.applicationPool?.driver,
+    credentials: async () =>
+      (await config.databaseCredentials?.(service.name, shard)) ?? fallback?.(),
+  }
+}
+
+/** Returns the size of a service's pool. By default, it shares the server's limit with the others that have its URL. */
+export async function fitPoolSizeOf(
+  config: Config,
+  system: System,
+  service: Service,
+  postgres: PostgresOptions,
+): Promise<number> {
+  const urlOf = (each: Service): string | undefined => locate(config, each, undefined).url
+  const sharing = system.services.filter(
+    (each) => config.services.includes(each.name) && urlOf(each) === urlOf(service),
+  )
+  return config.poolSize ?? fitPoolSize(postgres, sharing, config.applicationPool?.max)
 }
 
 /** Returns how to connect to each read replica of a service, by a name that has no credentials. */
 export function replicaOptionsOf(
   config: Config,
   service: Service,
-  provider?: CredentialsProvider,
 ): ReadonlyMap<string, PostgresOptions> {
   const { databaseUrl, databaseUrls, replicaUrls, sharedReplicaUrls } = config
-  const primary = postgresOptionsOf(config, service, provider)
+  const primary = postgresOptionsOf(config, service)
   if (primary === undefined) return new Map()
   const shared =
-    databaseUrl === undefined || databaseUrls.has(service.name)
-      ? []
-      : sharedReplicaUrls.map((url) =>
-          withDatabase(url, databaseNameOf(url, locate(config, service, undefined))),
-        )
+    databaseUrl === undefined || databaseUrls.has(service.name) ? [] : sharedReplicaUrls
   const options = new Map<string, PostgresOptions>()
   for (const [index, url] of (replicaUrls.get(service.name) ?? shared).entries()) {
     const address = addressOf(url)
@@ -111,9 +127,8 @@ export function replicaOptionsOf(
 export function connectReplicas(
   config: Config,
   service: Service,
-  provider?: CredentialsProvider,
 ): ReadonlyMap<string, ConnectionPool> {
-  const options = replicaOptionsOf(config, service, provider)
+  const options = replicaOptionsOf(config, service)
   return new Map(Array.from(options, ([name, each]) => [name, connectPostgres(each)]))
 }
 
@@ -128,10 +143,10 @@ export function replicationUrlOf(
 ): string | undefined {
   const given = config.shards.get(service.name)?.find(({ name }) => name === shard)?.replicationUrl
   if (given !== undefined || locate(config, service, shard).passwordFile !== undefined) return given
-  return postgresOptionsOf(config, service, undefined, shard)?.url
+  return postgresOptionsOf(config, service, shard)?.url
 }
 
-/** Where a database is. `name` is used for an embedded one, and for one on the shared server. */
+/** Where a database is. `name` is used for an embedded one, and for a shard without a URL. */
 interface Location {
   readonly name: string
   readonly url: string | undefined
@@ -144,11 +159,11 @@ function locate(config: Config, { name }: Service, shard: string | undefined): L
   const found = shards.find((each) => each.name === shard) ?? shards[0]
   const passwordFile = found?.passwordFile ?? config.databasePasswordFiles.get(name)
   return found === undefined || found === shards[0]
-    ? { name, url: config.databaseUrls.get(name), passwordFile }
+    ? { name, url: config.databaseUrls.get(name) ?? config.databaseUrl, passwordFile }
     : { name: `${name}__${found.name}`, url: found.url, passwordFile }
 }
 
-function databaseNameOf(serverUrl: string, { name }: Location): string {
+function databaseNameOf(serverUrl: string, name: string): string {
   return `${parseUrl(serverUrl).database || 'holdfast'}_${name.toLowerCase()}`
 }
 

@@ -14,7 +14,13 @@ import {
   runSystem,
   type SystemOptions,
 } from '../host/index.ts'
-import { type ExternalCredentials, isForeign, type Override, type System } from '../model/index.ts'
+import {
+  type ExternalCredentials,
+  isForeign,
+  type Override,
+  type Service,
+  type System,
+} from '../model/index.ts'
 import { toCredentials } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { createAdminApi, openAdminPort } from './admin-port.ts'
@@ -23,13 +29,25 @@ import { httpNetwork } from './http/network.ts'
 import { createDnsDiscovery } from './discovery/dns-resolver.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { openMetrics } from './metrics/open-metrics.ts'
-import { connectReplicas, connectService, nodeWorld, replicationUrlOf } from './node.ts'
+import {
+  connectReplicas,
+  connectService,
+  nodeWorld,
+  postgresOptionsOf,
+  replicationUrlOf,
+  fitPoolSizeOf,
+} from './node.ts'
 import { adapterUrl, importOptional } from './optional-module.ts'
 import type { DatabaseCredentials } from './postgres/credentials.ts'
 import { openServiceNetworks } from './service-networks.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
-import { networkWrapperOf } from './wrap-network.ts'
+import {
+  APPLICATION_POOL,
+  type InternalServeOptions,
+  networkWrapperOf,
+  ON_HOST_STARTED,
+} from './internal-options.ts'
 import { assembleHost } from './assemble-host.ts'
 
 /** Options for `serve`. */
@@ -135,7 +153,7 @@ export function interceptServe(interceptor: ServeInterceptor): void {
 /** Like `serve`, but `listenPublic` can replace the public port. */
 export async function serveWith(
   system: System,
-  options: ServeOptions,
+  options: ServeOptions & InternalServeOptions,
   listenPublic: SystemOptions['listenPublic'],
 ): Promise<RunningSystem> {
   return withoutActiveSpan(async () =>
@@ -143,15 +161,24 @@ export async function serveWith(
   )
 }
 
+/** Returns the configuration that `serve` has with these options. @throws HF_CONFIG_INVALID (effect none) */
+export function configOf(system: System, options: ServeOptions & InternalServeOptions): Config {
+  const { environment = process.env, databaseCredentials, broker } = options
+  const HOLDFAST_ACCESS = options.access ?? environment['HOLDFAST_ACCESS']
+  const NODE_ENV = environment['NODE_ENV'] ?? process.env['NODE_ENV']
+  const config = readConfig({ ...environment, HOLDFAST_ACCESS, NODE_ENV }, system)
+  const kafka = broker?.kafka ? { ...broker.kafka, urlsByService: new Map() } : config.kafka
+  return { ...config, kafka, databaseCredentials, applicationPool: options[APPLICATION_POOL] }
+}
+
 async function start(
   system: System,
-  options: ServeOptions,
+  options: ServeOptions & InternalServeOptions,
   listenPublic: SystemOptions['listenPublic'],
 ): Promise<RunningSystem> {
   const { environment = process.env } = options
-  const access = options.access ?? environment['HOLDFAST_ACCESS']
   const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
-  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access, NODE_ENV: nodeEnv }, system)
+  const config = configOf(system, options)
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   const credentials = mergeCredentials(system, config, options)
@@ -181,16 +208,19 @@ async function start(
       createHost: assembleHost,
       system,
       world,
-      networks: await openServiceNetworks(config, networks, onTelemetry, wrapNetwork),
+      networks: await openServiceNetworks(config, network, networks, onTelemetry, wrapNetwork),
       config: { ...config, credentials, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
       environment,
       nodeEnv,
       overrides: options.overrides,
-      ...createConnectors(config, options),
+      ...createConnectors(system, config),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,
-      onHostStarted: admin?.addHost,
+      onHostStarted(host) {
+        admin?.addHost(host)
+        options[ON_HOST_STARTED]?.(host)
+      },
       onUnknownRoute: options.onUnknownRoute,
       listenPublic,
       broker: await selectBroker(system, config, options, nodeEnv),
@@ -221,17 +251,21 @@ function mergeCredentials(
 }
 
 function createConnectors(
+  system: System,
   config: Config,
-  options: ServeOptions,
 ): Pick<SystemOptions, 'connect' | 'connectReplicas' | 'replicationUrlOf'> {
+  const sizes = new Map<string, Promise<number>>()
+  const sizeOf = (service: Service, shard?: string): Promise<number> | undefined => {
+    const postgres = postgresOptionsOf(config, service, shard)
+    if (postgres === undefined) return undefined
+    const size = sizes.get(postgres.url) ?? fitPoolSizeOf(config, system, service, postgres)
+    sizes.set(postgres.url, size)
+    return size
+  }
   return {
     connect: async (service, shard) =>
-      connectService(config, service, {
-        shard,
-        credentials: () => options.databaseCredentials?.(service.name, shard),
-      }),
-    connectReplicas: (service) =>
-      connectReplicas(config, service, () => options.databaseCredentials?.(service.name)),
+      connectService(config, service, { shard, poolSize: await sizeOf(service, shard) }),
+    connectReplicas: (service) => connectReplicas(config, service),
     replicationUrlOf: (service, shard) => replicationUrlOf(config, service, shard),
   }
 }

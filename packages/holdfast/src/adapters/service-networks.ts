@@ -5,21 +5,27 @@ import type { Config } from '../host/index.ts'
 import { expandServiceName } from '../policy/index.ts'
 import { reportError, type TelemetryListener } from '../telemetry/index.ts'
 import type { Network } from '../base/world/index.ts'
+import { inProcessNetwork } from './http/in-process-network.ts'
 import { meshNetwork } from './mesh/mesh-network.ts'
 import { mutualTlsNetwork } from './tls/tls-network.ts'
 
 /**
- * Returns the networks by service name, and adds them to `resources`. With plain text, the map is
- * empty and the services share the process's network.
+ * Returns the networks by service name, and adds them to `resources`. With ports in plain text, the
+ * map is empty and the services share `shared`, the process's network.
  *
  * @throws HF_CERTIFICATE_INVALID (effect none)
  */
 export async function openServiceNetworks(
-  { security, services }: Config,
+  { security, services, opensInternalPorts }: Config,
+  shared: Network,
   resources: AsyncDisposableStack,
   onTelemetry: TelemetryListener,
   wrap: (network: Network) => Network = (network) => network,
 ): Promise<ReadonlyMap<string, Network>> {
+  if (!opensInternalPorts) {
+    const network = wrap(inProcessNetwork(shared))
+    return new Map(services.map((name) => [name, network]))
+  }
   const networks = new Map<string, Network>()
   if (security.kind === 'plaintext') return networks
   for (const name of services) {

@@ -7,7 +7,11 @@ import { InvalidArgumentError } from 'commander'
 export const JSON_OPTION = ['--json', 'print JSON'] as const
 
 /** The optional project folder argument. */
-export const FOLDER_ARGUMENT = ['[folder]', 'folder that contains system.ts', '.'] as const
+export const FOLDER_ARGUMENT = [
+  '[folder]',
+  'folder that contains system.ts or jobs.ts',
+  '.',
+] as const
 
 /** The author of a change that is recorded. */
 export const BY_OPTION = [

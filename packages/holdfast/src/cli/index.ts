@@ -9,4 +9,3 @@ export { errorToJson, paint, print, printJson, reportFailure, writeOutputFile } 
 export { findFile, importUserModule, loadSystem, findSystemFile } from './project/load-system.ts'
 export { type AdminAddress, devAdminFile, readDevAdminFile } from './operations/dev-admin-file.ts'
 export { userName } from './operations/author.ts'
-export { connectionsPerInstance } from './doctor/connection-budget.ts'

@@ -3,18 +3,13 @@
  * service.
  */
 import { HoldfastError } from '../base/errors/index.ts'
-import {
-  assertSeparateFolders,
-  migrationsFor,
-  readConfig,
-  serviceMigrationStatus,
-} from '../host/index.ts'
+import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
 import { auditStatement, type Database, migrate } from '../db/index.ts'
 import { joinShards } from '../features/sharding/routing/index.ts'
 import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
-import { loadSystem } from './project/load-system.ts'
+import { loadSystem, projectConfig } from './project/load-system.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { featureTablesOf } from './project/features.ts'
@@ -54,7 +49,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
     shard?: string,
   ): Promise<Result> => {
     assertSeparateFolders(system, [service])
-    const features = featureTablesOf(service, readConfig(process.env, system))
+    const features = featureTablesOf(service, projectConfig(system))
     const change = { kind: 'database', name: service.name, action: `baseline at ${baseline}` }
     const audit = baseline === undefined ? undefined : auditStatement(operator, change)
     const { applied, adopted } = options.dryRun

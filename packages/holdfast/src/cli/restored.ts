@@ -16,12 +16,11 @@ import { HoldfastError } from '../base/errors/index.ts'
 import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { FEATURES } from '../features/index.ts'
 import { closeOutdatedCopies, compareOwners, ownerError } from '../features/sharding/moves/index.ts'
-import { readConfig } from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
-import { loadSystem } from './project/load-system.ts'
+import { loadSystem, projectConfig } from './project/load-system.ts'
 import { featureTablesOf } from './project/features.ts'
 
 interface Options {
@@ -42,7 +41,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
     async (service, database, shard) => {
       const { name } = service
       // The backup may be older than some of Holdfast's tables.
-      const features = featureTablesOf(service, readConfig(process.env, system))
+      const features = featureTablesOf(service, projectConfig(system))
       if (options.yes) await migrate(database, [], { features })
       const audit = auditStatement(operator, { kind: 'database', name, action })
       const sequences = options.yes ? await repair(database, skipIds, audit) : []
@@ -86,10 +85,7 @@ async function findLostEvents(
   { name }: Service,
   database: Database,
 ): Promise<{ readonly edges: readonly string[]; readonly after: string | null } | undefined> {
-  const { nats, redisUrl, natsServersByService, redisUrlsByService } = readConfig(
-    process.env,
-    system,
-  )
+  const { nats, redisUrl, natsServersByService, redisUrlsByService } = projectConfig(system)
   // Kafka's positions are restored with the waiting events, so it delivers the lost ones again.
   const broker = nats ?? redisUrl ?? natsServersByService.get(name) ?? redisUrlsByService.get(name)
   const edges = system.eventEdges

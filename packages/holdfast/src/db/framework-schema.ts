@@ -23,31 +23,28 @@ export const USABLE_SCHEMAS_SQL: string = `
   where nspname ~ '^hf(_[a-z0-9_]+)?$' and has_schema_privilege(n.oid, 'usage') and exists (
     select from pg_catalog.pg_class where relnamespace = n.oid and relname = 'migration')`
 
-/** The schema that belongs to the first schema of the search path. It need not exist. */
-const OWN_SCHEMA = `(case
-  when coalesce(current_schema(), 'public') in ('public', 'pg_catalog') then 'hf'
-  when current_schema() ~ '^[a-z0-9_]{1,40}$' then 'hf_' || current_schema()
-  else 'hf_' || left(encode(sha256(convert_to(current_schema(), 'UTF8')), 'hex'), 16) end)`
+const FIRST_ON_PATH = `btrim(split_part(current_setting('search_path'), ',', 1), ' "')`
 
-/**
- * A SQL expression for the schema of a service's connection. An existing `hf` remains in use when
- * a schema is added to the front of the search path.
- */
-export const SERVICE_SCHEMA_SQL: string = `(case
-  when to_regnamespace(${OWN_SCHEMA}) is null and 'hf' in (${USABLE_SCHEMAS_SQL}) then 'hf'
-  else ${OWN_SCHEMA} end)`
+/** A SQL expression for the first schema of the search path. It need not exist yet. */
+export const FIRST_SCHEMA_SQL: string = `(case when ${FIRST_ON_PATH} ~ '^[a-z0-9_]{1,40}$' then ${FIRST_ON_PATH} else current_schema()::text end)`
 
-/** An ORM may use any search path, so a role that has access to only one schema gets that one. */
-const CALLER_SCHEMA = `coalesce((select min(name) from (${USABLE_SCHEMAS_SQL}) as usable
-    having count(*) = 1 and to_regnamespace(nullif(${OWN_SCHEMA}, 'hf')) is null),
-  ${SERVICE_SCHEMA_SQL})`
+/** A SQL expression for the schema of Holdfast's tables that belongs to the connection's search path. */
+export const SERVICE_SCHEMA_SQL: string = `(select case
+  when coalesce(name, 'public') in ('public', 'pg_catalog') then 'hf'
+  when name ~ '^[a-z0-9_]{1,40}$' then 'hf_' || name
+  else 'hf_' || left(encode(sha256(convert_to(name, 'UTF8')), 'hex'), 16) end from (select ${FIRST_SCHEMA_SQL}) as first(name))`
 
-/** A role that has access to several schemas may get the wrong one, so its owner is checked. */
-const SELECT_CALLER_SCHEMA = `
-  select schema, case when (select count(*) from (${USABLE_SCHEMAS_SQL}) as usable) > 1 then (
-      select relname::text from pg_catalog.pg_class where relnamespace = to_regnamespace(schema)
-        and relname = 'owner' and has_table_privilege(oid, 'select')) end as "ownerTable"
-  from (select ${CALLER_SCHEMA} as schema) as caller`
+/** Selects those of the usable schemas whose owner the current role may read. */
+export const OWNED_SCHEMAS_SQL: string = `
+  select name from (${USABLE_SCHEMAS_SQL}) as usable
+  where exists (select from pg_catalog.pg_class where relnamespace = to_regnamespace(name)
+    and relname = 'owner' and has_table_privilege(oid, 'select'))
+  order by name limit 1000`
+
+// Lists are read as JSON text, because an application's driver can have its own type parsers.
+const SELECT_SCHEMAS = `
+  select ${SERVICE_SCHEMA_SQL} as own, to_json(array(${USABLE_SCHEMAS_SQL}))::text as usable,
+    to_json(array(${OWNED_SCHEMAS_SQL}))::text as owned`
 
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
@@ -56,53 +53,100 @@ export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
   return text.replaceAll(/\bhf\./g, `${schema}.`)
 }
 
-interface CallerSchema {
-  readonly schema: string
-  /** The service that owns the schema, if there are others to confuse it with. */
-  readonly owner?: string | undefined
+/** Says whose tables a caller needs: those of a service, or else of whatever lists a job. */
+export interface WantedTables {
+  readonly service: string | undefined
+  readonly job?: string
 }
 
-const schemasByExecutor = new WeakMap<Executor, CallerSchema>()
+/** A row of `hf.owner`. */
+export interface SchemaOwner {
+  readonly schema: string
+  readonly service: string
+  readonly jobs: readonly string[]
+}
+
+interface Schemas {
+  /** The one that belongs to the search path, or else the only one. */
+  readonly fallback: string
+  readonly isMissing: boolean
+  /** Empty if the search path leads to the only schema. */
+  readonly owners: readonly SchemaOwner[]
+}
+
+const schemasByExecutor = new WeakMap<Executor, Schemas>()
 
 /**
- * Returns an executor for Holdfast's statements on top of one that the application supplied. Unless
- * that executor knows its schema, the first use costs one query, or two if it can use several schemas.
- * With `service`, its statements fail with HF_DB_SHARED if the schema is another service's.
+ * Returns an executor for Holdfast's statements on top of one that the application supplied. Unless that executor
+ * knows its schema, the first use costs one query, or two if the search path does not lead to the only schema.
  */
-export function inFrameworkSchema(executor: Executor, service?: string): Executor {
+export function inFrameworkSchema(executor: Executor, wanted?: WantedTables): Executor {
   return {
     '~schema': DEFAULT_SCHEMA,
     query<Row>(text: string, params?: readonly unknown[]) {
-      const run = ({ schema, owner }: CallerSchema): Promise<Rows<Row>> =>
-        service === undefined || owner === undefined || owner === service
-          ? executor.query(qualify(text, schema), params)
-          : Promise.reject(foreignSchemaError(service, schema, owner))
       const schema = executor['~schema']
-      const known = schema === undefined ? schemasByExecutor.get(executor) : { schema }
-      return known === undefined ? find(executor).then(run) : run(known)
+      if (schema !== undefined) return executor.query<Row>(qualify(text, schema), params)
+      const run = async (schemas: Schemas): Promise<Rows<Row>> =>
+        executor.query(qualify(text, chooseSchema(schemas, wanted)), params)
+      const known = schemasByExecutor.get(executor)
+      return known === undefined ? findSchemas(executor).then(run) : run(known)
     },
   }
 }
 
-async function find(executor: Executor): Promise<CallerSchema> {
-  const { rows } = await executor.query<{ schema?: string; ownerTable?: string | null }>(
-    SELECT_CALLER_SCHEMA,
-    [],
-  )
-  const { schema = DEFAULT_SCHEMA, ownerTable } = rows[0] ?? {}
-  const owners =
-    ownerTable === 'owner'
-      ? await executor.query<{ service: string }>(`select service from ${schema}.owner`, [])
-      : undefined
-  const found = { schema, owner: owners?.rows[0]?.service }
+async function findSchemas(executor: Executor): Promise<Schemas> {
+  const { rows } = await executor.query<Record<string, string>>(SELECT_SCHEMAS, [])
+  const { own = DEFAULT_SCHEMA, usable = `["${own}"]`, owned = '[]' } = rows[0] ?? {}
+  const [first, ...others]: string[] = JSON.parse(usable)
+  const found = {
+    fallback: others.length === 0 ? (first ?? own) : own,
+    isMissing: first === undefined,
+    owners:
+      first === own && others.length === 0 ? [] : await readOwners(executor, JSON.parse(owned)),
+  }
   schemasByExecutor.set(executor, found)
   return found
 }
 
-function foreignSchemaError(service: string, schema: string, owner: string): HoldfastError {
-  return new HoldfastError('HF_DB_SHARED', {
-    detail: `a transaction of service '${service}' would use the schema ${schema}, which belongs to service '${owner}'`,
-    fix: "Give the application's connections the same search_path as the service's database URL.",
+/** Returns the owners of some of the `OWNED_SCHEMAS_SQL`. */
+export async function readOwners(
+  executor: Executor,
+  schemas: readonly string[],
+): Promise<readonly SchemaOwner[]> {
+  if (schemas.length === 0) return []
+  // The quotes keep a transaction from replacing `hf` with its own schema.
+  const selects = schemas.map(
+    (name) =>
+      `select json_build_object('schema', '${name}', 'service', service, 'jobs', jobs)::text as owner from "${name}".owner`,
+  )
+  const { rows } = await executor.query<{ owner: string }>(selects.join(' union all '), [])
+  return rows.map(({ owner }) => JSON.parse(owner))
+}
+
+function chooseSchema({ fallback, isMissing, owners }: Schemas, wanted?: WantedTables): string {
+  if (wanted === undefined) return fallback
+  const { service, job = '' } = wanted
+  const matches = owners.filter((each) =>
+    service === undefined ? each.jobs.includes(job) : each.service === service,
+  )
+  const [only, second] = matches
+  if (only !== undefined && second === undefined) return only.schema
+  const owner = owners.find(({ schema }) => schema === fallback)
+  // A job can be enqueued before the release that lists it has started, but only where the worker will look.
+  const isWorkers = service === undefined && fallback === DEFAULT_SCHEMA && owner !== undefined
+  if (
+    owners.length === 0
+      ? !isMissing || job === ''
+      : isWorkers || matches.some((each) => each === owner)
+  )
+    return fallback
+  const subject =
+    service === undefined ? `a worker or a service with '${job}'` : `service '${service}'`
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `${subject} has ${only ? 'tables in several schemas' : 'never started on this database'}`,
+    fix: only
+      ? `Give the application's connections the search_path of one of them: ${matches.map(({ schema }) => schema).join(', ')}`
+      : "Await `startWorker`, `serve` or `mount` first, or run `holdfast migrate`. Check that they use the same database, and that this role may use Holdfast's schema.",
   })
 }
 

@@ -6,15 +6,25 @@
  *
  * Invariants:
  *   O1. Of any number of services that start at once on the same tables, only one is accepted.
- *   O2. Once the owner is recorded, the check writes nothing.
+ *   O2. Once the owner and its jobs are recorded, the check writes nothing.
+ *   O3. A worker has no migrations and no keys, so it shares the tables with the service that it grows into.
+ *       That service cannot leave the worker's jobs behind in another schema.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import type { Database, Transaction } from './database.ts'
-import { DEFAULT_SCHEMA, qualify, USABLE_SCHEMAS_SQL } from './framework-schema.ts'
+import { WORKER } from '../model/index.ts'
+import {
+  DEFAULT_SCHEMA,
+  FIRST_SCHEMA_SQL,
+  OWNED_SCHEMAS_SQL,
+  qualify,
+  readOwners,
+} from './framework-schema.ts'
 
 interface SchemaState {
   readonly role: string
   readonly serviceSchema: string | null
+  readonly lacksServiceSchema: boolean
   readonly exists: boolean
   readonly canUse: boolean
   readonly canCreate: boolean
@@ -24,6 +34,7 @@ interface SchemaState {
 interface Owner {
   readonly service: string
   readonly schema: string | null
+  readonly jobs: readonly string[]
   readonly isOnPath: boolean
 }
 
@@ -34,10 +45,11 @@ interface Session {
 }
 
 const SHARING_FIX =
-  'Give each service its own database, or its own schema and role, as docs/operate/postgres.md describes.'
+  'Give each service its own schema or database, as docs/operate/postgres.md describes.'
 
 /**
- * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet.
+ * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet. It also records
+ * the names of its `jobs`, by which an application's own transaction finds the tables.
  * It does nothing in an embedded database, which no other service can open. With `dryRun`, it
  * records nothing.
  *
@@ -48,30 +60,46 @@ const SHARING_FIX =
 export async function claimSchema(
   database: Database,
   service: string,
-  { dryRun = false }: { readonly dryRun?: boolean } = {},
+  {
+    dryRun = false,
+    jobs = [],
+  }: { readonly dryRun?: boolean; readonly jobs?: readonly { readonly name: string }[] } = {},
 ): Promise<void> {
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 30_000 }, async (tx) => {
     await tx.query(LOCK)
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
     if (state === undefined) return
+    let owner: Owner | undefined
     try {
       assertPrivileges(service, tx.schema, state)
-      if (state.hasOwner) return await verifyOwner(tx, service, state)
+      if (state.hasOwner) owner = await verifyOwner(tx, service, state)
     } catch (error) {
       // If the search path is the cause, the fixes of these errors would do harm.
       if (isHoldfastError(error, 'HF_DB_SHARED') || isHoldfastError(error, 'HF_CONFIG_INVALID'))
         await assertNotElsewhere(tx, service)
       throw error
     }
-    if (!state.exists && tx.schema === DEFAULT_SCHEMA) await assertNotElsewhere(tx, service)
-    if (dryRun) return
+    if (owner?.service !== service) await assertNotElsewhere(tx, service, isNewCopy(tx, state))
+    const added = jobs.map(({ name }) => name).filter((name) => !owner?.jobs.includes(name))
+    if (tx.schema !== DEFAULT_SCHEMA && added.length > 0) await assertNotWorkers(tx, service, added)
     // Another role runs the migrations, and will record the owner.
-    if (!state.canCreate) return
+    if (dryRun || !(state.canCreate || state.hasOwner)) return
+    if (state.lacksServiceSchema) await tx.script(`create schema "${state.serviceSchema}"`)
     if (!state.exists) await tx.script(`create schema ${tx.schema}`)
-    await tx.script(qualify(OWNER_TABLE, tx.schema))
-    await tx.query('insert into hf.owner values ($1, $2)', [service, state.serviceSchema])
+    if (!state.hasOwner) await assertOnOwnSchema(tx, service, state)
+    if (!state.hasOwner) await tx.script(qualify(OWNER_TABLE, tx.schema))
+    const name = service === WORKER ? (owner?.service ?? WORKER) : service
+    if (owner === undefined)
+      await tx.query('insert into hf.owner values ($1, $2, $3)', [name, state.serviceSchema, added])
+    else if (name !== owner.service || added.length > 0)
+      await tx.query('update hf.owner set service = $1, jobs = jobs || $2::text[]', [name, added])
   })
+}
+
+/** A search path that names another schema is how a second copy of a service is set up. */
+function isNewCopy({ schema }: Transaction, state: SchemaState | undefined): boolean {
+  return schema !== DEFAULT_SCHEMA && state?.canCreate === true && !state.hasOwner
 }
 
 /**
@@ -83,9 +111,22 @@ export async function verifySearchPath(database: Database, service: string): Pro
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
-    // A search path that names another schema is how a second copy of a service is set up.
-    const isNewCopy = tx.schema !== DEFAULT_SCHEMA && state?.canCreate === true && !state.hasOwner
-    if (!isNewCopy) await assertNotElsewhere(tx, service)
+    await assertNotElsewhere(tx, service, isNewCopy(tx, state))
+  })
+}
+
+/** PostgreSQL skips a schema that the role cannot use, and would create the tables in the next one. */
+async function assertOnOwnSchema(
+  tx: Transaction,
+  service: string,
+  state: SchemaState,
+): Promise<void> {
+  const { role, serviceSchema } = state
+  if (tx.schema === DEFAULT_SCHEMA) return
+  if ((await tx.query('select where current_schema() = $1', [serviceSchema])).rowCount > 0) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `service '${service}' needs the schema ${serviceSchema}, but the role ${role} may neither use nor create it`,
+    fix: `If that schema has another purpose, give the service's database another \`schemaName\`. Otherwise run, as the owner of the database: create schema "${serviceSchema}" authorization ${role}`,
   })
 }
 
@@ -104,25 +145,54 @@ function assertPrivileges(service: string, schema: string, state: SchemaState): 
   })
 }
 
-async function verifyOwner(tx: Transaction, service: string, state: SchemaState): Promise<void> {
+async function verifyOwner(
+  tx: Transaction,
+  service: string,
+  state: SchemaState,
+): Promise<Owner | undefined> {
   const [owner] = (await tx.query<Owner>(SELECT_OWNER)).rows
-  if (owner === undefined) return
-  if (owner.service !== service) {
+  if (owner === undefined) return undefined
+  if (owner.service !== service && owner.service !== WORKER && service !== WORKER) {
     throw new HoldfastError('HF_DB_SHARED', {
       detail: `the services '${owner.service}' and '${service}' share a database and the schema ${tx.schema}`,
       fix: `${SHARING_FIX} If the service was renamed, run: update ${tx.schema}.owner set service = '${service}'`,
     })
   }
-  if (owner.isOnPath) return
+  if (owner.isOnPath) return owner
   throw new HoldfastError('HF_DB_SHARED', {
     detail: `the schema ${tx.schema} belongs to a copy of service '${service}' whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
     fix: `${SHARING_FIX} If the tables were moved, run: update ${tx.schema}.owner set service_schema = '${state.serviceSchema}'`,
   })
 }
 
-/** A service that lost its search path would otherwise start again with empty tables. */
-async function assertNotElsewhere(tx: Transaction, service: string): Promise<void> {
-  const { rows } = await tx.query<{ name: string }>(SELECT_OTHER_SCHEMAS)
+/** O3. */
+async function assertNotWorkers(
+  tx: Transaction,
+  service: string,
+  jobs: readonly string[],
+): Promise<void> {
+  const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
+  const owners = await readOwners(
+    tx,
+    rows.some(({ name }) => name === DEFAULT_SCHEMA) ? [DEFAULT_SCHEMA] : [],
+  )
+  const job = jobs.find((name) =>
+    owners.some((each) => each.service === WORKER && each.jobs.includes(name)),
+  )
+  if (job === undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `\`startWorker\` has run '${job}' in the schema hf, and service '${service}' would leave its waiting work behind`,
+    fix: `Add \`schemaName: 'public'\` to the service's database, so that it takes over the worker's tables. To move '${job}' instead, let its work finish, and run: update hf.owner set jobs = array_remove(jobs, '${job}')`,
+  })
+}
+
+/** A service that lost its search path would otherwise start again with empty tables. A copy must not see the original's. */
+async function assertNotElsewhere(
+  tx: Transaction,
+  service: string,
+  mayBeCopy = false,
+): Promise<void> {
+  const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
   let found: { readonly name: string; readonly schema: string } | undefined
   for (const { name } of rows) {
     // The quotes keep the transaction from replacing `hf` with its own schema.
@@ -130,14 +200,14 @@ async function assertNotElsewhere(tx: Transaction, service: string): Promise<voi
     const [owner] = (await tx.query<Owner>(text)).rows
     if (owner?.service !== service) continue
     if (name === tx.schema) return
-    found ??= { name, schema: owner.schema ?? 'public' }
+    if (!mayBeCopy || owner.isOnPath) found ??= { name, schema: owner.schema ?? 'public' }
   }
   if (found === undefined) return
   const [session] = (await tx.query<Session>(SELECT_SESSION, [found.schema])).rows
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
-    fix: `Run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#roles-and-their-settings).`,
+    fix: `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#roles-and-their-settings).`,
   })
 }
 
@@ -145,7 +215,9 @@ async function assertNotElsewhere(tx: Transaction, service: string): Promise<voi
 const LOCK = `select pg_advisory_xact_lock(1752132708, hashtext('hf.owner'))`
 
 const SELECT_STATE = `
-  select quote_ident(current_user) as role, current_schema()::text as "serviceSchema",
+  select quote_ident(current_user) as role, ${FIRST_SCHEMA_SQL} as "serviceSchema",
+    ${FIRST_SCHEMA_SQL} <> coalesce(current_schema(), '') and to_regnamespace(quote_ident(${FIRST_SCHEMA_SQL})) is null
+      and has_database_privilege(current_database(), 'create') as "lacksServiceSchema",
     n.oid is not null as exists, coalesce(has_schema_privilege(n.oid, 'usage'), false) as "canUse",
     coalesce(has_schema_privilege(n.oid, 'create'),
       has_database_privilege(current_database(), 'create')) as "canCreate",
@@ -153,7 +225,7 @@ const SELECT_STATE = `
   from (select) as one left join pg_namespace n on nspname = $1`
 
 const SELECT_OWNER = `
-  select service, service_schema as schema,
+  select service, service_schema as schema, jobs,
     coalesce(service_schema = any(current_schemas(false)) or current_schema() is null, true) as "isOnPath"
   from hf.owner`
 
@@ -161,13 +233,8 @@ const SELECT_SESSION = `
   select quote_ident(session_user) as role, current_setting('search_path') as path,
     quote_ident($1) as schema`
 
-const SELECT_OTHER_SCHEMAS = `
-  select name from (${USABLE_SCHEMAS_SQL}) as usable
-  where exists (select from pg_class where relnamespace = to_regnamespace(name)
-    and relname = 'owner' and has_table_privilege(oid, 'select'))
-  order by name limit 1000`
-
 const OWNER_TABLE = `
-create table hf.owner (service text primary key, service_schema text);
+create table hf.owner (service text primary key, service_schema text, jobs text[] not null default '{}');
 comment on table  hf.owner                is 'The one service that may use the tables in this schema';
-comment on column hf.owner.service_schema is 'The schema of the service''s own tables'`
+comment on column hf.owner.service_schema is 'The schema of the service''s own tables';
+comment on column hf.owner.jobs           is 'The names of the jobs that its releases have declared'`

@@ -118,7 +118,7 @@ export function outboxOf<C extends Contract>(
   const emit =
     (event: string) =>
     async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
-      const executor = inFrameworkSchema(tx, name)
+      const executor = inFrameworkSchema(tx, { service: name })
       const emitted = createEmitter(contract, undefined, service.streams)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
@@ -134,7 +134,7 @@ export function outboxOf<C extends Contract>(
   const cancel =
     (event: string) =>
     async (executor: SqlExecutor, cancelId: string): Promise<number> => {
-      const emitted = createEmitter(contract, inFrameworkSchema(executor, name))
+      const emitted = createEmitter(contract, inFrameworkSchema(executor, { service: name }))
       const count = (await emitted.emit[event]?.cancel(cancelId)) ?? 0
       prepareOutboxWrite(serviceContext, await emitted.collect()).afterCommit()
       return count

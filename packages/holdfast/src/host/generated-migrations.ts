@@ -28,7 +28,7 @@ export async function orderGeneratedMigrations(
   folder: URL,
   paths: readonly string[],
 ): Promise<readonly string[] | undefined> {
-  if (existsSync(join(fileURLToPath(folder), JOURNAL))) return orderByJournal(folder, paths)
+  if (isDrizzleFolder(folder)) return orderByJournal(folder, paths)
   if (paths.length > 0 && paths.every((path) => TIMESTAMPED.test(path))) return paths
   const nested = paths.filter((path) => NESTED.test(path))
   if (nested.length === 0 || paths.some((path) => !path.includes('/'))) return undefined
@@ -38,6 +38,11 @@ export async function orderGeneratedMigrations(
     'Only NAME/migration.sql is applied. Move the other files out of the folder.',
   )
   return nested.toSorted((one, other) => (folderOf(one) < folderOf(other) ? -1 : 1))
+}
+
+/** True if drizzle-kit 0.x has generated the folder. */
+export function isDrizzleFolder(folder: URL): boolean {
+  return existsSync(join(fileURLToPath(folder), JOURNAL))
 }
 
 function folderOf(path: string): string {

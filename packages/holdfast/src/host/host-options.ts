@@ -49,7 +49,7 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
   readonly role?: ServiceContext['role']
-  /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 25,000 */
+  /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 5,000 */
   readonly shutdownGraceMs?: number | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined

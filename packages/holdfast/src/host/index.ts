@@ -15,6 +15,7 @@ export { type HostStats, createServiceHost, type HostOptions, type ServiceHost }
 export {
   assertSeparateFolders,
   migrationsFor,
+  migrationsUrlOf,
   readMigrations,
   serviceMigrationStatus,
 } from './migrations.ts'

@@ -15,7 +15,7 @@ import {
   migrationStatus,
   parseMigrations,
 } from '../db/index.ts'
-import { orderGeneratedMigrations } from './generated-migrations.ts'
+import { isDrizzleFolder, orderGeneratedMigrations } from './generated-migrations.ts'
 import { readSchema, rejectRollbackScripts } from './read-schema.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 
@@ -29,17 +29,24 @@ const PSQL_GUARD = /^\\(?:un)?restrict .*$/gm
  *   or a migration would not be applied, such as one in a subfolder.
  */
 export async function readMigrations(service: Service): Promise<readonly Migration[]> {
+  const declared = migrationsUrlOf(service)
+  if (declared === undefined) return []
   try {
-    return await readFolder(folderOf(service), service.db.migratedBy === 'external')
+    return await readFolder(folderOf(service.name, declared), service.db.migratedBy === 'external')
   } catch (cause) {
     if (cause instanceof HoldfastError) throw cause
-    const { pathname } = service.db.migrations
+    const { pathname } = declared
     throw new HoldfastError('HF_MIGRATION_INVALID', {
       detail: `the migrations of '${service.name}' cannot be read from ${pathname}`,
       fix: `Check the folder. If the program is bundled, copy the service's migrations to ${join(pathname, service.name)}.`,
       cause,
     })
   }
+}
+
+/** Returns the folder or the file that a service declares as its `migrations`, if any. */
+export function migrationsUrlOf({ db: { migrations } }: Pick<Service, 'db'>): URL | undefined {
+  return typeof migrations === 'string' ? pathToFileURL(migrations) : migrations
 }
 
 /**
@@ -79,10 +86,11 @@ export async function serviceMigrationStatus(
 export function assertSeparateFolders({ services }: System, local: readonly Service[]): void {
   for (const service of local.filter(({ db }) => db.migratedBy !== 'external')) {
     const { migrations } = service.db
+    if (typeof migrations !== 'object') continue
     const other = services.find(
-      ({ db }) => db.migrations !== migrations && db.migrations.href === migrations.href,
+      ({ db }) => db.migrations !== migrations && String(db.migrations) === migrations.href,
     )
-    if (other === undefined || folderOf(service) !== migrations) continue
+    if (other === undefined || folderOf(service.name, migrations) !== migrations) continue
     throw new HoldfastError('HF_MIGRATION_INVALID', {
       detail: `the services '${service.name}' and '${other.name}' have the same migrations folder, ${migrations.pathname}`,
       fix: `Give each service its own folder. If the program is bundled, copy the migrations of each service to a subfolder with its name, such as ${join(migrations.pathname, service.name)}.`,
@@ -91,7 +99,7 @@ export function assertSeparateFolders({ services }: System, local: readonly Serv
 }
 
 /** In a bundle, all services have the same `import.meta.url`, so each can have a subfolder. */
-function folderOf({ name, db: { migrations } }: Service): URL {
+function folderOf(name: string, migrations: URL): URL {
   if (migrations.protocol !== 'file:' || !isDirectory(fileURLToPath(migrations))) return migrations
   const own = join(fileURLToPath(migrations), name)
   return isDirectory(own) ? pathToFileURL(`${own}/`) : migrations
@@ -121,8 +129,14 @@ async function readFolder(folder: URL, isExternal: boolean): Promise<readonly Mi
   )
   rejectRollbackScripts(files)
   if (generated === undefined) return parseMigrations(files)
+  const source = isDrizzleFolder(folder) && { isFromDrizzle: true }
   return files.map(({ fileName, text }, index) =>
-    identifyByPath({ number: index + 1, name: fileName.replace(/\.sql$/, ''), sql: text }),
+    identifyByPath({
+      number: index + 1,
+      name: fileName.replace(/\.sql$/, ''),
+      sql: text,
+      ...source,
+    }),
   )
 }
 

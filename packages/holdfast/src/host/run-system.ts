@@ -1,10 +1,9 @@
 /**
- * Runs some or all services of a system in one process, each on its own port, behind one public
- * port.
+ * Runs some or all services of a system in one process, behind one public port.
  *
- * Services call each other over the network even within one process, so that what works in
- * development also works when they are deployed separately. The public port serves only operations
- * that declare an `http` route.
+ * Services call each other through a `Network` even within one process, so that what works there
+ * also works when they are deployed separately. The public port serves only operations that declare
+ * an `http` route.
  *
  * Invariants:
  *   Y1. The public port opens only when the services are ready, because a proxy tries another
@@ -79,6 +78,7 @@ export type DiscoveryConfig = Exclude<EndpointConfig, { readonly kind: 'origins'
 export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
+  /** The `origin` of a service's internal port is empty if none is open. */
   readonly services: readonly { readonly name: string; readonly origin: string }[]
   /** The origin of the admin port, if `HOLDFAST_ADMIN_PORT` is set. */
   readonly adminOrigin?: string | undefined
@@ -149,7 +149,10 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     })
     publicListener ??= await listenPublic(options, publicHandler)
     for (const host of hosts.values()) options.onHostStarted?.(host)
-    const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
+    const services = localServices.map(({ name }) => ({
+      name,
+      origin: (config.opensInternalPorts && origins.get(name)) || '',
+    }))
     return {
       origin: publicListener.origin,
       services,

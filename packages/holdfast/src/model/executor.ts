@@ -17,11 +17,10 @@ export interface Rows<Row> {
 }
 
 /**
- * The format of result rows. `'object'` keys the values by column name. `'array'` lists them in
- * column order and leaves timestamps in PostgreSQL's text format, for query builders that map and
- * parse values themselves.
+ * The format of result rows. `'object'` keys the values by column name. The other two are for query builders that
+ * parse values themselves, and leave timestamps in PostgreSQL's text format. `'array'` lists the values in column order.
  */
-export type RowMode = 'object' | 'array'
+export type RowMode = 'object' | 'array' | 'unparsed-object'
 
 /**
  * Runs one parameterized statement. The placeholders are `$1`, `$2` and so on. Pass JSON values as
@@ -88,11 +87,20 @@ export type Durability = 'server' | 'quorum'
 /** The database options of a service, which are the same for every SQL client. */
 export interface DatabaseOptions {
   /**
-   * The folder of migrations: `NNNN_name.sql` files, or the output of drizzle-kit or Prisma. If it
-   * has a subfolder with the service's name, that is used instead. With `migratedBy: 'external'`,
-   * it can also be one SQL file with the whole schema.
+   * The folder of migrations: `NNNN_name.sql` files, or the output of drizzle-kit or Prisma. A string is a path from
+   * the working directory. If the folder has a subfolder with the service's name, that is used instead. With
+   * `migratedBy: 'external'`, it can also be one SQL file with the whole schema.
+   *
+   * @defaultValue none
    */
-  readonly migrations: URL
+  readonly migrations?: URL | string | undefined
+  /**
+   * The schema of the service's tables in the database of `DATABASE_URL`. With `'public'`, the service uses that URL
+   * as it is, and so has the same tables as an existing application and as `startWorker`.
+   *
+   * @defaultValue the service's name in snake case
+   */
+  readonly schemaName?: string
   /**
    * With `'external'`, another tool migrates the service's tables on a PostgreSQL server, and
    * Holdfast migrates only its own. `migrations` then applies only to the embedded database and in
@@ -110,6 +118,7 @@ export interface DatabaseOptions {
 /** The property names of `DatabaseOptions`. */
 export const DATABASE_OPTIONS: readonly string[] = [
   'migrations',
+  'schemaName',
   'migratedBy',
   'isolation',
   'durability',
@@ -118,15 +127,7 @@ export const DATABASE_OPTIONS: readonly string[] = [
 /**
  * A service's database: the location of its migrations and the SQL client that its handlers use.
  */
-export interface DatabaseDeclaration<Tx = unknown> {
-  /** See `DatabaseOptions`. */
-  readonly migrations: URL
-  /** See `DatabaseOptions`. */
-  readonly migratedBy?: 'holdfast' | 'external'
-  /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
-  readonly isolation?: TransactionIsolation
-  /** What a commit must survive before it is acknowledged. @defaultValue 'server' */
-  readonly durability?: Durability
+export interface DatabaseDeclaration<Tx = unknown> extends DatabaseOptions {
   /** Present if the database is declared with `sharded`. */
   readonly sharding?: Sharding
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */
@@ -134,7 +135,12 @@ export interface DatabaseDeclaration<Tx = unknown> {
 }
 
 /** Declares a database that handlers access with plain SQL. Their `tx` is a `HandlerExecutor`. */
-export function sql(options: DatabaseOptions): DatabaseDeclaration<HandlerExecutor> {
+export function sql(options: DatabaseOptions = {}): DatabaseDeclaration<HandlerExecutor> {
   assertKnownOptions('sql', options, DATABASE_OPTIONS)
   return { ...options, wrapExecutor: (executor) => executor }
+}
+
+/** Returns the schema that a service has in the database of `DATABASE_URL`. */
+export function schemaNameOf({ name, db }: { name: string; db: DatabaseOptions }): string {
+  return db.schemaName ?? name.replaceAll(/[A-Z]/g, '_$&').toLowerCase().slice(0, 40)
 }

@@ -98,7 +98,7 @@ function listWork(service: Service | ForeignService): Work[] {
     // The jobs include workflows, and the leaders include reconciliations.
     ...jobs
       .filter(({ schedule }) => schedule === undefined || hasPrepare(schedule))
-      .map((each) => retried(jobOperation(each))),
+      .map((each) => retried(jobOperation(service.name, each))),
     ...leaders.map((each) =>
       retried(
         leaderOperation(name, each.name),

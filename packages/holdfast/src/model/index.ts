@@ -92,6 +92,7 @@ export {
   type Durability,
   type Rows,
   type RowMode,
+  schemaNameOf,
   sql,
   type HandlerExecutor,
   type SqlExecutor,
@@ -190,7 +191,7 @@ export {
   listDirectTargets,
   system,
   type System,
-  findSystem,
+  hasOutsideCallers,
 } from './system.ts'
 export {
   type DeclaredEvent,
@@ -421,3 +422,11 @@ export {
   resolveQueueRetry,
   RETRY_DEFAULT,
 } from './work-queue.ts'
+export {
+  findDeclarations,
+  findSystem,
+  isSystem,
+  WORKER,
+  type WorkerDeclarations,
+  workerSystem,
+} from './worker.ts'

@@ -186,6 +186,8 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
   assertOneOf(where, 'durability', db.durability ?? 'server', ['server', 'quorum'])
   assertOneOf(where, 'migratedBy', db.migratedBy ?? 'holdfast', ['holdfast', 'external'])
+  if (db.schemaName !== undefined && !SCHEMA_NAME.test(db.schemaName))
+    throw invalidDeclaration(where, `schemaName must match ${SCHEMA_NAME.source}`)
   // No value has any of the other types that `CheckedHandlers` can be.
   const definitions = options.handlers as Readonly<
     Record<string, HandlerDefinition<never, never, unknown>>
@@ -304,6 +306,8 @@ function findConflictingRoutes(contract: Contract): readonly string[] {
     second === undefined ? [] : [`the routes '${first}' and '${second}' match the same paths`],
   )
 }
+
+const SCHEMA_NAME = /^[a-z][a-z0-9_]{0,39}$/
 
 const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable']
 

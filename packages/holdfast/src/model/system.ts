@@ -10,6 +10,7 @@ import type { ContentMode } from './broker-guarantees.ts'
 import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
 import { edgeOperations } from './edge.ts'
+import { schemaNameOf } from './executor.ts'
 import { findExternalRouteProblems } from './external-route.ts'
 import { type ForeignService, isForeign } from './foreign-service.ts'
 import { deepFreeze } from './freeze.ts'
@@ -81,15 +82,6 @@ export interface System {
   readonly http: HttpApi
 }
 
-/** Returns the first system among the exports of a module, or `undefined` if there is none. */
-export function findSystem(exports: Readonly<Record<string, unknown>>): System | undefined {
-  return Object.values(exports).find(isSystem)
-}
-
-function isSystem(value: unknown): value is System {
-  return typeof value === 'object' && value !== null && 'eventEdges' in value && 'services' in value
-}
-
 /**
  * Declares a system from its services, the external services that they call, and the clients that
  * call them. Services deny internal requests from any other program.
@@ -123,6 +115,7 @@ export function system(
   const reachable = new Set([...services, ...externalServices].map((one) => one.name))
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
+    ...findSharedSchemas(services),
     ...members.flatMap((each) => findProblems(each, reachable)),
     ...services.flatMap(findTopicProblems),
     ...findClientProblems(clients, reachable),
@@ -158,11 +151,27 @@ export function listDirectTargets(
   return [...new Set([...uses.map((edge) => edge['~edge']), ...pushed].map(({ target }) => target))]
 }
 
+/** True if a program that is not one of the system's services calls one, or delivers events to it. */
+export function hasOutsideCallers({ services, external: others, clients }: System): boolean {
+  const events = services.flatMap(({ subscriptions }) => subscriptions.map(({ event }) => event))
+  const isCaller = (each: ExternalService): boolean =>
+    isForeign(each) || events.some(({ contract, topic }) => contract === each.name && !topic)
+  return clients.length > 0 || others.some(isCaller)
+}
+
 function findDuplicateNames(all: readonly { readonly name: string }[]): string[] {
   const names = all.map((each) => each.name)
   return names
     .filter((each, index) => names.indexOf(each) !== index)
     .map((each) => `two services are named '${each}'`)
+}
+
+function findSharedSchemas(services: readonly Service[]): string[] {
+  return [...Map.groupBy(services, schemaNameOf)].flatMap(([schema, [first, second]]) =>
+    second === undefined || first?.name === second.name
+      ? []
+      : `'${first?.name}' and '${second.name}' both have the schema ${schema}. Change one's \`schemaName\``,
+  )
 }
 
 function findUnmeasurableObjectives(

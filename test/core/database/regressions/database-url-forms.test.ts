@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { connectPostgres, ensureDatabase, fromPg } from 'holdfast/node'
+import { connectPostgres, fromPg } from 'holdfast/node'
 import pg from 'pg'
 import { postgresOptionsOf } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
@@ -43,7 +43,6 @@ test('each form of URL reaches the database of the service', async (t) => {
   )
   await new Promise<void>((resolve) => socket.listen(join(folder.path, '.s.PGSQL.5432'), resolve))
   t.after(() => void socket.close())
-  await ensureDatabase(url, `${name}_orders`)
   const user = `postgres:${password}`
 
   for (const DATABASE_URL of [
@@ -55,17 +54,21 @@ test('each form of URL reaches the database of the service', async (t) => {
     `socket://${user}@${folder.path}?db=${name}`,
     `${folder.path} ${name}`,
   ]) {
-    const credentials = () =>
+    const databaseCredentials = () =>
       DATABASE_URL.startsWith('/') ? { user: 'postgres', password } : undefined
     const config = readConfig({ DATABASE_URL }, shop)
-    const options = postgresOptionsOf(config, ordersService, credentials)
+    const options = postgresOptionsOf({ ...config, databaseCredentials }, ordersService)
     assert.ok(options !== undefined)
     const database = openDatabase(connectPostgres(options), world)
     t.after(() => database.close())
-    const { rows } = await database.query('select current_database() as name', [], {
-      timeoutMs: 30_000,
-    })
-    assert.deepEqual(rows, [{ name: `${name}_orders` }], DATABASE_URL)
+    const { rows } = await database.query(
+      'select current_database() as name, current_setting($1) as path',
+      ['search_path'],
+      {
+        timeoutMs: 30_000,
+      },
+    )
+    assert.deepEqual(rows, [{ name, path: 'orders,public,extensions' }], DATABASE_URL)
   }
 })
 

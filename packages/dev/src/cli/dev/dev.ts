@@ -287,7 +287,8 @@ function printBanner(
     `  ➜  public     ${origin || "on your application's port; the API explorer needs --app-url"}`,
   )
   for (const line of formatRoutes(routes, origin)) print(`${' '.repeat(18)}${line}`)
-  for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)
+  for (const each of services)
+    if (each.origin !== '') print(`     ${each.name.padEnd(10)} ${each.origin}`)
   if (databases.length > 0)
     print(`  ➜  SQL        psql "$(npx --no-install holdfast db url ${databases[0]})"`)
   if (envFile !== undefined) print(`     ${paint('dim', `Loaded variables from ${envFile}`)}`)

@@ -20,7 +20,7 @@ export function withHostCheck(
   { [WRAP_NETWORK]: wrap = (network: Network) => network }: InternalServeOptions,
   { host, internalHost }: Pick<Config, 'host' | 'internalHost'>,
   environment: Readonly<Record<string, string | undefined>>,
-): Required<InternalServeOptions> {
+): Required<Pick<InternalServeOptions, typeof WRAP_NETWORK>> {
   const listed = [host, internalHost, ...(environment[VARIABLE] ?? '').split(',')]
   const names = new Set(listed.map((name) => name.trim().toLowerCase()))
   const isAllowed = (header: string | undefined): boolean => {

@@ -53,8 +53,10 @@ export async function startStubs(
       // Callers verify the identity of a foreign service, so its stub needs that certificate.
       const isExternal = !isForeign(external)
       const services = isExternal ? [] : [external.name]
-      const secured = await openServiceNetworks({ ...config, services }, networks, onTelemetry)
-      const network = secured.get(external.name) ?? httpNetwork()
+      const plain = httpNetwork()
+      const own = { ...config, services, opensInternalPorts: true }
+      const secured = await openServiceNetworks(own, plain, networks, onTelemetry)
+      const network = secured.get(external.name) ?? plain
       const listener = await listen(stub, { network, port, isExternal }, config, onTelemetry)
       listeners.push(listener)
       variables[`HOLDFAST_URL_${toEnvName(external.name)}`] = listener.origin

@@ -5,6 +5,7 @@
 import { registerHooks } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { migrationsUrlOf } from 'holdfast/internal'
 import { INTERRUPTED } from '../signals.ts'
 import type { DevHooks } from './dev.ts'
 import { type FileStamps, readStamps } from './watched-files.ts'
@@ -41,7 +42,10 @@ export function connectToSupervisor(folder: string): DevHooks {
 
   return {
     stopRequested: stop.promise,
-    onLoad: ({ services }) => services.forEach(({ db }) => watch(fileURLToPath(db.migrations))),
+    onLoad: ({ services }) =>
+      services
+        .flatMap((each) => migrationsUrlOf(each) ?? [])
+        .forEach((url) => watch(fileURLToPath(url))),
     onReady(consoleUrl) {
       isReady = true
       send({ holdfast: 'ready', consoleUrl })

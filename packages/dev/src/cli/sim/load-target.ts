@@ -1,6 +1,7 @@
 /**
  * Loads the target of a simulation: a declared system or unmodified programs, and their scenario.
  */
+import { existsSync, statSync } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -9,10 +10,11 @@ import {
   HoldfastError,
   system,
   type System,
+  importUserModule,
   loadSystem,
   findSystemFile,
 } from 'holdfast/internal'
-import { type Scenario, withWatchdog } from '../../sim/index.ts'
+import { findSimulatedSystem, type Scenario, withWatchdog } from '../../sim/index.ts'
 import { programScenarioTemplate, toProgramName } from './scenario-template.ts'
 import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
 
@@ -40,7 +42,7 @@ export interface LoadedTarget {
 }
 
 /**
- * Loads the target at `path`, which is a folder that contains a `system.ts`, a `*.sim.ts` file or
+ * Loads the target at `path`, which is a folder that contains a `system.ts` or `jobs.ts`, a `*.sim.ts` file or
  * both, a `*.sim.ts` file, or a program with such a file next to it.
  *
  * `previousPath` is the folder of a previous version of the system, which runs alongside the
@@ -64,7 +66,7 @@ export async function loadTarget(
   if (previousPath === undefined) return target
   const previousVersion = await withWatchdog(
     'the top-level code of the previous version',
-    async () => loadSystem(previousPath),
+    async () => (await loadDeclared(previousPath)).system,
   )
   return { ...target, scenario: { ...target.scenario, previousVersion } }
 }
@@ -102,14 +104,37 @@ async function loadFromPath(path: string): Promise<LoadedTarget> {
     (found) => found.isFile(),
     () => false,
   )
-  if (isFile) return loadFromFile(resolve(path))
+  if (isFile)
+    return DECLARATIONS.test(basename(path))
+      ? loadFromPath(dirname(path))
+      : loadFromFile(resolve(path))
   // `loadSystem` below reports a folder that cannot be read.
   const names = await readdir(path).catch((): string[] => [])
   if (names.some(isScenarioFile))
     return loadFromScenario(await findScenarioFile(path), basename(resolve(path)))
-  const declared = await loadSystem(path)
-  const modules = pathToFileURL(await findSystemFile(path))
-  return { system: declared, scenario: { modules }, folder: resolve(path) }
+  return loadDeclared(path)
+}
+
+const DECLARATIONS = /^(?:system|jobs)\.(?:ts|js|mjs)$/
+
+/** Where the tables of a worker's application are looked for, in its folder and then in the working directory. */
+const SCHEMAS = ['schema.sql', 'migrations', 'drizzle', 'prisma/migrations']
+
+async function loadDeclared(folder: string, scenario: Scenario = {}): Promise<LoadedTarget> {
+  const declared = await loadSystem(folder)
+  const file = await findSystemFile(folder)
+  const schema = [folder, '.']
+    .flatMap((base) => SCHEMAS.map((name) => resolve(base, name)))
+    .find(existsSync)
+  const migrations =
+    schema === undefined
+      ? undefined
+      : pathToFileURL(statSync(schema).isFile() ? schema : `${schema}/`)
+  return {
+    system: findSimulatedSystem(await importUserModule(file), migrations) ?? declared,
+    scenario: { modules: pathToFileURL(file), ...scenario },
+    folder: resolve(folder),
+  }
 }
 
 /** True for the name of a scenario file. */
@@ -125,9 +150,7 @@ async function loadFromScenario(file: string, name: string): Promise<LoadedTarge
   const isDeclared = (await readdir(folder)).some((each) => /^system\.(?:ts|js|mjs)$/.test(each))
   if (!isDeclared && scenario.programs !== undefined)
     return { folder, scenario, system: system(toSystemName(name), { services: [] }) }
-  const declared = await loadSystem(folder)
-  const modules = pathToFileURL(await findSystemFile(folder))
-  return { system: declared, scenario: { modules, ...scenario }, folder }
+  return loadDeclared(folder, scenario)
 }
 
 /** The name of a file or folder is not always a valid name for a system. */

@@ -44,7 +44,7 @@ export function listHandlers(system: System): readonly string[] {
     ...listOperations(system),
     ...led,
     ...projected,
-    ...system.services.flatMap(({ jobs }) => jobs.map(jobOperation)),
+    ...system.services.flatMap(({ name, jobs }) => jobs.map((each) => jobOperation(name, each))),
   ]
 }
 

@@ -63,5 +63,5 @@ export function kafka(options: KafkaOptions): BrokerFactory {
     )
     return withPublishing(context, createQueuedBroker(context, queues), queues.publish.bind(queues))
   }
-  return Object.assign(create, { isKafka: true })
+  return Object.assign(create, { isKafka: true, kafka: { ...options, replicas } })
 }

@@ -82,9 +82,10 @@ export async function readConfigs(admin: Admin, { name }: Topic): Promise<TopicS
 export async function inspect(
   address: KafkaAddress,
   topic: Topic,
+  connection: object,
 ): Promise<TopicState | undefined> {
   const world = { timers: nodeTimers, random: nodeRandom }
-  const client = createAdmin({ world, address, connection: {}, clientId: 'holdfast-doctor' }, topic)
+  const client = createAdmin({ world, address, connection, clientId: 'holdfast-doctor' }, topic)
   try {
     return await client.run(async (admin) => {
       const found = await findMetadata(admin, topic.name)

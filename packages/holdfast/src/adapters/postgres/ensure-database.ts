@@ -34,8 +34,8 @@ export async function ensureDatabase(
     const error = databaseError(cause)
     if (sqlStateOf(error) === '42501') {
       throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: `the role may not create ${describeDatabase(url, name)}. With DATABASE_URL, each service gets a database of its own`,
-        fix: 'Have an administrator create it. To run all services in one database, give each a schema and set DATABASE_URL_<SERVICE>, as docs/operate/postgres.md describes.',
+        detail: `the role may not create ${describeDatabase(url, name)}`,
+        fix: 'Have an administrator create it. For a shard, you can also set its URL (docs/build/sharding.md).',
       })
     }
     // These codes mean that another process created it first: duplicate_database and
@@ -78,6 +78,6 @@ async function open(
   name: string,
   { credentials }: EnsureDatabaseOptions,
 ): Promise<PgConnection> {
-  const connector = new Connector(withDatabase(url, name), credentials, isAmbiguous(url))
+  const connector = new Connector({ url: withDatabase(url, name), credentials }, isAmbiguous(url))
   return connector.open(CONNECT_MS_MAX)
 }

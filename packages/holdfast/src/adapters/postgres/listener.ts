@@ -1,5 +1,5 @@
 /**
- * A dedicated PostgreSQL connection for LISTEN that reconnects when it is lost.
+ * The dedicated connection on which a pool listens to all of its channels. It reconnects when it is lost.
  *
  * Invariants:
  *   E1. The listener never throws and never stops reconnecting. Subscribers must also poll, because
@@ -9,6 +9,7 @@
  *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
  *       client has the server connection next.
  */
+import { Wakeup } from '../../base/async/index.ts'
 import { qualify } from '../../db/index.ts'
 import { nodeTimers, sleep } from '../../base/world/index.ts'
 import type { PgConnection } from './connection.ts'
@@ -19,49 +20,68 @@ const RECONNECT_DELAY_MS = 2_000
 /** The interval between checks that the connection is still alive, in milliseconds. */
 const LIVENESS_CHECK_MS = 1_000
 
-/** Listens on a channel until the returned function is called. */
-export function listenOn(
-  open: () => Promise<PgConnection>,
-  channel: string,
-  onNotification: () => void,
-): () => void {
-  const stop = new AbortController()
-  void listenWithReconnect(open, channel, onNotification, stop.signal)
-  return () => stop.abort()
+interface Subscriber {
+  readonly channel: string
+  readonly onNotification: () => void
 }
 
-async function listenWithReconnect(
-  open: () => Promise<PgConnection>,
-  channel: string,
-  onNotification: () => void,
-  stop: AbortSignal,
-): Promise<void> {
-  while (!stop.aborted) {
-    try {
-      const connection = await open()
-      if (connection.session?.isPooled === true) return connection.endInBackground()
-      await listenUntilClosed(connection, channel, onNotification, stop)
-    } catch {
-      // E1: ignored, because the pool's other connections report the same failure.
-    }
-    await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
+/** It has a connection while it has subscribers. */
+export class Listener {
+  readonly #open: () => Promise<PgConnection>
+  readonly #subscribers = new Set<Subscriber>()
+  readonly #changed = new Wakeup()
+  #stop: AbortController | undefined
+
+  constructor(open: () => Promise<PgConnection>) {
+    this.#open = open
   }
-}
 
-async function listenUntilClosed(
-  connection: PgConnection,
-  channel: string,
-  onNotification: () => void,
-  stop: AbortSignal,
-): Promise<void> {
-  try {
-    connection.onNotification = onNotification
-    await connection.script(`listen "${qualify(channel, connection.session?.schema)}"`)
-    onNotification()
-    while (connection.isAlive && !stop.aborted) {
-      await sleep(nodeTimers, LIVENESS_CHECK_MS, stop).catch(() => undefined)
+  /** Listens on a channel until the returned function is called. */
+  add(channel: string, onNotification: () => void): () => void {
+    const subscriber = { channel, onNotification }
+    this.#subscribers.add(subscriber)
+    this.#changed.signal()
+    if (this.#stop === undefined) void this.#run((this.#stop = new AbortController()).signal)
+    return () => {
+      if (this.#subscribers.delete(subscriber) && this.#subscribers.size === 0) this.close()
     }
-  } finally {
-    connection.destroy()
+  }
+
+  close(): void {
+    this.#subscribers.clear()
+    this.#stop?.abort()
+    this.#stop = undefined
+    this.#changed.signal()
+  }
+
+  async #run(stop: AbortSignal): Promise<void> {
+    while (!stop.aborted) {
+      try {
+        const connection = await this.#open()
+        if (connection.session?.isPooled === true) return connection.endInBackground()
+        await this.#listen(connection, stop).finally(() => connection.destroy())
+      } catch {
+        // E1: ignored, because the pool's other connections report the same failure.
+      }
+      await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
+    }
+  }
+
+  async #listen(connection: PgConnection, stop: AbortSignal): Promise<void> {
+    const nameOf = ({ channel }: Subscriber): string => qualify(channel, connection.session?.schema)
+    connection.onNotification = (name) => {
+      for (const each of this.#subscribers) if (nameOf(each) === name) each.onNotification()
+    }
+    const served = new WeakSet<Subscriber>()
+    while (connection.isAlive && !stop.aborted) {
+      const next = [...this.#subscribers].find((each) => !served.has(each))
+      if (next === undefined) {
+        await this.#changed.wait(nodeTimers, LIVENESS_CHECK_MS)
+        continue
+      }
+      await connection.script(`listen "${nameOf(next)}"`)
+      served.add(next)
+      next.onNotification()
+    }
   }
 }

@@ -16,8 +16,8 @@ export type PoolerMode = 'direct' | 'session' | 'transaction'
 const ROUNDS = 5
 
 /** Opens two connections and changes nothing. @throws HF_DB_*, HF_CONFIG_INVALID (effect none) */
-export async function detectPoolerMode({ url, credentials }: PostgresOptions): Promise<PoolerMode> {
-  const connector = new Connector(url, credentials)
+export async function detectPoolerMode(options: PostgresOptions): Promise<PoolerMode> {
+  const connector = new Connector(options)
   using opened = new DisposableStack()
   const open = async (): Promise<PgConnection> =>
     opened.adopt(await connector.open(CONNECT_MS_MAX), (each) => each.destroy())

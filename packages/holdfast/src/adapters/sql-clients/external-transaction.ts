@@ -26,7 +26,7 @@ export function createExternalExecutor(
     // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `SqlExecutor`.
     async query<Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) {
       assertOutsideTransaction(`a ${library} transaction`)
-      if (rowMode === 'array') throw arrayModeError(library)
+      if ((rowMode ?? 'object') !== 'object') throw arrayModeError(library)
       const { rows, rowCount } = await send(text, [...params])
       // The cast is unchecked: `Row` is the type that the author of the statement declared.
       return { rows: rows as Row[], rowCount }

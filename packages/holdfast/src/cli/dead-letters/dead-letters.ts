@@ -9,14 +9,13 @@ import { type ActiveSubscription, declaredRoutes } from '../../execution/outbox/
 import type { DeadLetterFilter, FailureCause, OrphanedEvents } from '../../events/index.ts'
 import { catalog, escapeText, HoldfastError } from '../../base/errors/index.ts'
 import { formatDuration, plural } from '../format.ts'
-import { readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { isOverrideText } from '../../policy/index.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, withOperations } from '../operations/connect.ts'
 import { readSelection } from '../operations/selection.ts'
 import { localServices } from '../project/databases.ts'
-import { loadSystem } from '../project/load-system.ts'
+import { loadSystem, projectConfig } from '../project/load-system.ts'
 import { paint, print, printJson } from '../output.ts'
 
 interface OutputOptions {
@@ -232,7 +231,7 @@ function flatten<T>(found: readonly { readonly result: readonly T[] }[]): readon
 
 /** Returns the result of a redrive that changes nothing, which has a count for each database. */
 function countNothing(system: System): readonly { service: Service; result: readonly number[] }[] {
-  const { shards } = readConfig(process.env, system)
+  const { shards } = projectConfig(system)
   return localServices(system).map((service) => ({
     service,
     result: shards.get(service.name)?.map(() => 0) ?? [0],

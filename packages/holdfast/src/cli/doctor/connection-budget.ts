@@ -2,8 +2,8 @@
  * Compares the connections that all instances can open with the limits of the server, the database
  * and the role.
  */
+import { CONNECTION_LIMITS_SQL } from '../../adapters/index.ts'
 import type { Database } from '../../db/index.ts'
-import type { Service } from '../../model/index.ts'
 import { fail, pass, type Verdict } from './check.ts'
 import { readRow } from './read-rows.ts'
 
@@ -26,29 +26,14 @@ export interface Demand extends ConnectionLimits {
 
 const LIMITS = `
   select extract(epoch from pg_postmaster_start_time())::text as server,
-    current_database()::text as database, session_user::text as role,
-    current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-      - coalesce(current_setting('reserved_connections', true)::int, 0)
-      - (select count(*)::int from pg_stat_activity
-          where datid is not null and usesysid is not null and application_name <> 'holdfast')
-      as "serverMax",
-    case when rolsuper then -1 else datconnlimit end as "databaseMax",
-    case when rolsuper then -1 else rolconnlimit end as "roleMax"
-  from pg_roles, pg_database where rolname = session_user and datname = current_database()`
+    current_database()::text as database, session_user::text as role, "databaseMax", "roleMax",
+    "serverMax" - (select count(*)::int from pg_stat_activity
+      where datid is not null and usesysid is not null and application_name <> 'holdfast') as "serverMax"
+  from (${CONNECTION_LIMITS_SQL}) as limits`
 
 /** Reads the limits. The connections of other applications are subtracted from the server's. */
 export function readLimits(database: Database): Promise<ConnectionLimits> {
   return readRow(database, LIMITS)
-}
-
-/**
- * The most connections that one instance opens: its pool, one for notifications, one to detect a
- * failover, one for the leases of leaders and one to inspect the quorum. A job worker adds one for its
- * heartbeats and one for its notifications. Other instances can have any role, so all count alike.
- */
-export function connectionsPerInstance({ jobs, leaders, db }: Service, poolSize: number): number {
-  const forJobs = jobs.length > 0 ? 2 : 0
-  return poolSize + 2 + forJobs + Number(leaders.length > 0) + Number(db.durability === 'quorum')
 }
 
 /** `all` has the demands of every service, including this one. */

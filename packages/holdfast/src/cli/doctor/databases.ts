@@ -2,8 +2,10 @@
  * Runs the checks of `holdfast doctor` on the database of each service.
  */
 import {
+  connectionsPerInstance,
   connectPostgres,
   detectPoolerMode,
+  fitPoolSizeOf,
   postgresOptionsOf,
   replicaOptionsOf,
 } from '../../adapters/index.ts'
@@ -14,7 +16,7 @@ import {
   verifySearchPath,
 } from '../../db/index.ts'
 import type { Config } from '../../host/index.ts'
-import type { Service } from '../../model/index.ts'
+import type { Service, System } from '../../model/index.ts'
 import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import { featureTablesOf } from '../project/features.ts'
 import {
@@ -27,12 +29,8 @@ import {
   unknown,
   type Verdict,
 } from './check.ts'
-import {
-  checkBudget,
-  connectionsPerInstance,
-  type Demand,
-  readLimits,
-} from './connection-budget.ts'
+import { checkBudget, type Demand, readLimits } from './connection-budget.ts'
+import { checkExposure } from './exposure.ts'
 import { checkInbox } from './inbox.ts'
 import { readRow } from './read-rows.ts'
 import {
@@ -51,6 +49,7 @@ import { checkTenancy } from './tenancy.ts'
 
 /** What the checks need to know about the deployment. */
 export interface Deployment {
+  readonly system: System
   readonly config: Config
   readonly nodeEnv: string | undefined
   /** How many instances of each service run at the same time. */
@@ -101,7 +100,7 @@ async function checkService(
   })
   let database: Database | undefined
   try {
-    const postgres = postgresOptionsOf(deployment.config, service, undefined, shard)
+    const postgres = postgresOptionsOf(deployment.config, service, shard)
     if (postgres === undefined) return only(judgeEmbedded(service, deployment))
     const world = { clock: deployment.clock, timers: nodeTimers, random: nodeRandom }
     database = openDatabase(connectPostgres({ ...postgres, poolSize: 1 }), world)
@@ -126,15 +125,16 @@ function judgeEmbedded({ db }: Service, { nodeEnv }: Deployment): Verdict {
 
 async function checkServer(
   service: Service,
-  { config, instances, poolerMaxClients, clock, transactionAgeMsMax }: Deployment,
+  { system, config, instances, poolerMaxClients, clock, transactionAgeMsMax }: Deployment,
   { database, postgres }: { readonly database: Database; readonly postgres: Postgres },
 ): Promise<ServiceReport> {
   const run = (check: string, work: () => Verdict | Promise<Verdict>): Promise<CheckResult> =>
     runCheck(check, service.name, work)
+  const poolSize = await fitPoolSizeOf(config, system, service, postgres)
   let demand: Demand | undefined
   const pooler = await run('pooler', async () => {
     const mode = await detectPoolerMode(postgres)
-    const connections = instances * connectionsPerInstance(service, config.poolSize)
+    const connections = instances * connectionsPerInstance(service, poolSize)
     if (mode === 'direct') {
       demand = { ...(await readLimits(database)), connections }
       return pass('a direct connection')
@@ -163,6 +163,7 @@ async function checkServer(
       )
       return error ? fromError(error, 'fail') : pass('no foreign table or Citus table is writable')
     }),
+    run('exposure', () => checkExposure(database, service)),
     run('inbox', () => checkInbox(database, service)),
   ])
   results.push(...(await checkWorkflows(database, service)))
@@ -174,7 +175,7 @@ async function checkServer(
   if (demand !== undefined) return { results: [...results, pooler], demand }
   const budget = await run('connection-budget', () =>
     unknown(
-      `each instance opens up to ${connectionsPerInstance(service, config.poolSize)} connections, but the limits on the way to the server are not visible`,
+      `each instance opens up to ${connectionsPerInstance(service, poolSize)} connections, but the limits on the way to the server are not visible`,
       'Behind a pooler, pass its max_client_conn as --pooler-max-clients.',
     ),
   )

@@ -4,11 +4,11 @@
  */
 import { inspectCertificate } from '../../adapters/index.ts'
 import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { assertPortsAreProtected, readConfig } from '../../host/index.ts'
+import { assertPortsAreProtected } from '../../host/index.ts'
 import { listDirectTargets, type System } from '../../model/index.ts'
 import { nodeClock } from '../../base/world/index.ts'
 import { paint, print, printJson } from '../output.ts'
-import { loadSystem } from '../project/load-system.ts'
+import { loadSystem, projectConfig } from '../project/load-system.ts'
 import { checkAddresses } from './addresses.ts'
 import {
   type CheckResult,
@@ -82,8 +82,9 @@ export async function diagnose(
     Pick<Deployment, 'instances' | 'poolerMaxClients' | 'clock' | 'transactionAgeMsMax'>
   > = {},
 ): Promise<readonly CheckResult[]> {
-  const config = readConfig(environment, system)
+  const config = projectConfig(system, environment)
   const deployment: Deployment = {
+    system,
     config,
     nodeEnv: environment['NODE_ENV'],
     instances: 1,
@@ -132,7 +133,9 @@ async function checkCertificate(name: string, { config, nodeEnv }: Deployment): 
     if (security.kind === 'tls')
       return pass(`valid until ${(await inspectCertificate(security, name)).toISOString()}`)
     assertPortsAreProtected(config, nodeEnv)
-    return pass('none is needed, because this configuration allows plain text')
+    return pass(
+      `none is needed, because ${config.opensInternalPorts ? 'this configuration allows plain text' : 'no internal port is opened'}`,
+    )
   } catch (error) {
     return fromError(error, 'fail')
   }

@@ -20,21 +20,18 @@ import {
 export function checkKafka(
   system: System,
   service: Service,
-  { url, urlsByService, replicas }: KafkaConfig,
+  { url, urlsByService, replicas, connection, prefix = defaultBrokerPrefix(system) }: KafkaConfig,
 ): Promise<CheckResult>[] {
   const address = parseKafkaUrl(urlsByService.get(service.name) ?? url)
   assert(typeof address !== 'string', 'the configuration has been validated')
-  return listTopics(system, service, defaultBrokerPrefix(system)).map(async (topic) => {
+  return listTopics(system, service, prefix).map(async (topic) => {
     const check = async (): Promise<Verdict> => {
-      const state = await inspectKafka(address, topic)
+      const state = await inspectKafka(address, topic, connection)
       if (state === undefined) {
         const detail = `${topic.name} does not exist`
         return topic.kind === 'external'
           ? fail(detail, 'Correct its name, or ask its owner to create it.')
-          : unknown(
-              detail,
-              'Create it, or start the service. Topics with a custom prefix are not checked.',
-            )
+          : unknown(detail, 'Create it, or start the service.')
       }
       const problems = [...findUnsafeSettings(topic, state, replicas), ...findRisks(topic, state)]
       return problems.length === 0

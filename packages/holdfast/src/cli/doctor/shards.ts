@@ -33,7 +33,7 @@ export async function checkSharding(
   const { sharding } = service.db
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const shards = (config.shards.get(service.name) ?? []).flatMap(({ name }) => {
-    const postgres = postgresOptionsOf(config, service, undefined, name)
+    const postgres = postgresOptionsOf(config, service, name)
     if (postgres === undefined) return []
     return { name, database: openDatabase(connectPostgres({ ...postgres, poolSize: 1 }), world) }
   })

@@ -14,13 +14,13 @@ import {
 import { auditStatement, type Database } from '../../db/index.ts'
 import { assertNoneWaits, replay, type ReplayedEvent, selectReplayed } from '../../events/index.ts'
 import { type Position, TopicPositions } from '../../features/kafka/index.ts'
-import { type KafkaAddress, parseKafkaUrl, readConfig } from '../../host/index.ts'
+import { type KafkaAddress, parseKafkaUrl } from '../../host/index.ts'
 import type { Service, Subscription, System } from '../../model/index.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { print, printJson } from '../output.ts'
 import { selectService, withShardDatabases } from '../project/databases.ts'
-import { loadSystem } from '../project/load-system.ts'
+import { loadSystem, projectConfig } from '../project/load-system.ts'
 
 interface Options extends AuthorOptions {
   readonly from: string
@@ -35,6 +35,7 @@ interface Source {
   readonly subscription: Subscription
   readonly topic: Topic
   readonly address: KafkaAddress
+  readonly connection: object
 }
 
 /** Counts the events in the range, and with `yes` puts them on the work queue. */
@@ -85,13 +86,13 @@ export async function runReplay(
 
 /** Passes the events of a range to `onEvents`, a page at a time. */
 async function scan(
-  { subscription, address }: Source,
+  { subscription, address, connection }: Source,
   range: { topic: Topic; positions: Position[]; consumer: string; fromMs: number; toMs: number },
   onEvents: (events: readonly ReplayedEvent[]) => Promise<void>,
 ): Promise<{ events: number; isComplete: boolean }> {
   const readHistory = await loadKafkaHistory()
   const world = { timers: nodeTimers, random: nodeRandom }
-  const settings = { world, address, connection: {}, clientId: 'holdfast-replay' }
+  const settings = { world, address, connection, clientId: 'holdfast-replay' }
   const wallMs = nodeClock.wallMs()
   const selection = { edge: range.topic.edge, subscription, seen: new Set<string>(), wallMs }
   const request = { ...range, time: formatTimestamp(wallMs) }
@@ -124,7 +125,7 @@ function findSource(system: System, service: Service, event: string): Source {
     })
   if (subscription.follower !== undefined || subscription.isAwaitedByWorkflow === true)
     throw refuse('a follower or a workflow receives it')
-  const { kafka } = readConfig(process.env, system)
+  const { kafka } = projectConfig(system)
   if (kafka === undefined)
     throw refuse('only Kafka keeps an event after its delivery, and HOLDFAST_KAFKA_URL is not set')
   const edge = `${subscription.event.contract}>${service.name}`
@@ -136,7 +137,7 @@ function findSource(system: System, service: Service, event: string): Source {
   if (topic === undefined) throw refuse('it does not pass through Kafka')
   const address = parseKafkaUrl(kafka.urlsByService.get(service.name) ?? kafka.url)
   assert(typeof address !== 'string', 'the configuration has been validated')
-  return { subscription, topic, address }
+  return { subscription, topic, address, connection: kafka.connection ?? {} }
 }
 
 /** The stored name of an edge's topic has the prefix that the service uses. */

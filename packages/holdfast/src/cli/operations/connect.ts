@@ -8,11 +8,12 @@ import { FEATURES, type OperationResults } from '../../features/index.ts'
 import { ShardOperator } from '../../features/sharding/rebalancing/index.ts'
 import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
 import { registerOperations, runOperation } from '../../host/admin/index.ts'
-import { type Config, readConfig } from '../../host/index.ts'
+import type { Config } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { localServices, withShardDatabases } from '../project/databases.ts'
 import { readDevAdminFile } from './dev-admin-file.ts'
 import { connectToInstance, type RunOperation } from './remote.ts'
+import { projectConfig } from '../project/load-system.ts'
 
 const REGISTRY = registerOperations(FEATURES)
 
@@ -26,7 +27,7 @@ export async function withOperations<T>(
   service: Service,
   work: (run: RunOperation) => Promise<T>,
 ): Promise<T> {
-  const config = readConfig(process.env, system)
+  const config = projectConfig(system)
   const operate = async (shards: readonly ShardDatabase[]): Promise<T> =>
     runDirectly({ system, service, config, shards }, work)
   try {

@@ -43,7 +43,7 @@ export async function printOverridesOf(
     const names = service.jobs
       .filter(({ workflow }) => (workflow === undefined) === (kind === 'job'))
       .filter(({ name, workflow = name }) => only === undefined || workflow === only.name)
-      .map(jobOperation)
+      .map((each) => jobOperation(service.name, each))
     if (names.length === 0) continue
     const { overrides } = await runOnService(system, service, 'overrides.list', {})
     for (const each of overrides.filter(({ target }) => names.includes(target))) {

@@ -4,7 +4,7 @@
  */
 import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type Config, readConfig } from '../../host/index.ts'
+import type { Config } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import {
   claimSchema,
@@ -18,6 +18,7 @@ import {
 import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import { featureTablesOf } from './features.ts'
+import { projectConfig } from './load-system.ts'
 
 interface OpenOptions {
   readonly creates?: boolean
@@ -42,7 +43,7 @@ export async function withEachDatabase<T>(
   work: (service: Service, database: Database, shard: string | undefined) => Promise<T>,
   options: OpenOptions & { readonly only?: Service } = {},
 ): Promise<T[]> {
-  const config: Config = readConfig(process.env, system)
+  const config: Config = projectConfig(system)
   const results: T[] = []
   for (const service of localServices(system)) {
     if (options.only !== undefined && service !== options.only) continue
@@ -57,7 +58,7 @@ export async function withEachDatabase<T>(
 
 /** Returns the services in `HOLDFAST_SERVICES`. */
 export function localServices(system: System): readonly Service[] {
-  const { services } = readConfig(process.env, system)
+  const { services } = projectConfig(system)
   return system.services.filter(({ name }) => services.includes(name))
 }
 
@@ -76,7 +77,7 @@ export async function withShardDatabases<T>(
     checksVersion = false,
   }: Pick<OpenOptions, 'mayBeDown' | 'checksVersion'> = {},
 ): Promise<T> {
-  const config: Config = readConfig(process.env, system)
+  const config: Config = projectConfig(system)
   const names = config.shards.get(service.name)?.map(({ name }) => name) ?? ['']
   const openRest = async (opened: readonly ShardDatabase[]): Promise<T> => {
     const name = names[opened.length]
@@ -113,7 +114,7 @@ async function withDatabase<T>(
         shard,
       )
     if (checksVersion) await verifyFrameworkVersion(database, featureTablesOf(service, config))
-    await claimSchema(database, service.name, { dryRun })
+    await claimSchema(database, service.name, { dryRun, jobs: creates ? service.jobs : [] })
   }
   try {
     await verify().catch((error: unknown) => {
@@ -136,7 +137,7 @@ async function withDatabase<T>(
  */
 export function selectService(system: System, name: string | undefined): { only?: Service } {
   if (name === undefined) return {}
-  const { services } = readConfig(process.env, system)
+  const { services } = projectConfig(system)
   const only = system.services.find((each) => each.name === name && services.includes(name))
   if (only !== undefined) return { only }
   throw new HoldfastError('HF_USAGE', {

@@ -1,27 +1,51 @@
 /**
- * Finds and loads the system that the user declared in `system.ts`.
+ * Finds and loads the system that the user declared in `system.ts`, or the declarations of a worker in `jobs.ts`.
  */
+import { existsSync, statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { configOf, isPool, readPool, type ServeOptions } from '../../adapters/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { type System, findSystem } from '../../model/index.ts'
+import type { Config } from '../../host/index.ts'
+import { type Environment, findSystem, type System, WORKER } from '../../model/index.ts'
 import { findUserLocation } from '../../telemetry/index.ts'
 
+const optionsBySystem = new WeakMap<System, ServeOptions>()
+
 /**
- * Loads the system that is declared in a folder.
+ * Loads the system that is declared in a folder, or in a file.
  *
  * @throws HF_SYSTEM_NOT_FOUND (effect none) if the file is missing, fails to load or exports no
  *   system.
  */
-export async function loadSystem(folder: string): Promise<System> {
-  const file = await findSystemFile(folder)
-  const found = findSystem(await importUserModule(file))
-  if (found !== undefined) return found
-  throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-    detail: `${file} exports no system`,
-    fix: `Export one: export const shop = system('shop', { services: [orders] })`,
-  })
+export async function loadSystem(path: string): Promise<System> {
+  const file = await findSystemFile(path)
+  const exports = await importUserModule(file)
+  const found = findSystem(exports)
+  if (found === undefined)
+    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
+      detail: `${file} exports no system, job, workflow or schedule`,
+      fix: `Export one: export const shop = system('shop', { services: [orders] })`,
+    })
+  const given: ServeOptions = Object(exports['serveOptions'])
+  const pool = found.name === WORKER ? Object.values(exports).find(isPool) : undefined
+  const connection = pool && readPool(pool)
+  const environment = connection && {
+    ...(given.environment ?? process.env),
+    ...connection.environment,
+  }
+  optionsBySystem.set(found, { ...connection, ...given, ...(environment && { environment }) })
+  return found
+}
+
+/**
+ * Returns the configuration of a system, with the credentials of the `serveOptions` or the pool that its file exports.
+ *
+ * @throws HF_CONFIG_INVALID (effect none)
+ */
+export function projectConfig(system: System, environment?: Environment): Config {
+  return configOf(system, { ...(environment && { environment }), ...optionsBySystem.get(system) })
 }
 
 /**
@@ -29,8 +53,11 @@ export async function loadSystem(folder: string): Promise<System> {
  *
  * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is none.
  */
-export async function findSystemFile(folder: string): Promise<string> {
-  return findFile(folder, (name) => /^system\.(ts|js|mjs)$/.test(name), 'system.ts')
+export async function findSystemFile(path: string): Promise<string> {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() === true) return resolve(path)
+  const hasSystem = ['ts', 'js', 'mjs'].some((each) => existsSync(join(path, `system.${each}`)))
+  const pattern = hasSystem ? /^system\.(ts|js|mjs)$/ : /^jobs\.(ts|js|mjs)$/
+  return findFile(path, (name) => pattern.test(name), 'system.ts or jobs.ts')
 }
 
 /** Finds the only file in a folder whose name matches. `description` names it in error messages. */

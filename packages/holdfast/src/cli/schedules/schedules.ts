@@ -105,7 +105,11 @@ function findByName(
 ): { readonly service: Service; readonly name: string; readonly operation: string } {
   const all = system.services.flatMap((service) =>
     kind === 'job'
-      ? service.jobs.map((job) => ({ service, name: job.name, operation: jobOperation(job) }))
+      ? service.jobs.map((job) => ({
+          service,
+          name: job.name,
+          operation: jobOperation(service.name, job),
+        }))
       : service.schedules.map(({ name }) => ({
           service,
           name,

@@ -24,7 +24,7 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { findNonAtomicWrites } from '../atomic-commit.ts'
 import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
-import { qualify } from '../framework-schema.ts'
+import { DEFAULT_SCHEMA, qualify } from '../framework-schema.ts'
 import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
 import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
@@ -274,10 +274,17 @@ async function applyNext(
     return record(tx, 'adopted', adoptable)
   }
   if (newer.length > 0 && pending.length === available.length) throw unrelatedFilesError(newer)
-  const script = (await isPartlyApplied(tx, next)) ? undefined : atomicScriptOf(next)
-  if (script !== undefined) await runScript(tx, next, script)
-  const followUp = script === undefined ? await steps.advance(tx, next) : undefined
+  const file = inOwnSchema(tx, next)
+  const script = (await isPartlyApplied(tx, file)) ? undefined : atomicScriptOf(file)
+  if (script !== undefined) await runScript(tx, file, script)
+  const followUp = script === undefined ? await steps.advance(tx, file) : undefined
   return followUp ?? record(tx, 'applied', [next])
+}
+
+/** drizzle-kit creates tables without a schema, but refers to them and to enums as `"public"."name"`. */
+function inOwnSchema({ schema }: Transaction, migration: Migration): Migration {
+  if (migration.isFromDrizzle !== true || schema === DEFAULT_SCHEMA) return migration
+  return { ...migration, sql: migration.sql.replaceAll('"public"."', '"') }
 }
 
 async function record(

@@ -68,7 +68,7 @@ function fixFor(
   step: Step | undefined,
 ): string | undefined {
   if (/^extension ".*" is not available/.test(message))
-    return "On a PostgreSQL server, install the extension's package. The embedded database of `holdfast dev` and `holdfast sim` has only the extensions that PGlite bundles: set DATABASE_URL to develop against a server, or make the statement conditional (docs/build/migrations.md#extensions)."
+    return "On a PostgreSQL server, install the extension's package. The embedded database of `holdfast dev` and `holdfast sim` has the extensions that PGlite bundles, and those of installed packages such as @electric-sql/pglite-pgvector. For any other, set DATABASE_URL to develop against a server, or make the statement conditional (docs/build/migrations.md#extensions)."
   const schemaFix = schemaFixFor(step?.sql ?? migration.sql, code, message)
   if (schemaFix !== undefined) return schemaFix
   if (code === NOT_PERMITTED) return MIGRATION_ROLE_FIX
@@ -85,7 +85,7 @@ function fixFor(
 function schemaFixFor(sql: string, code: string, message: string): string | undefined {
   const isAboutPublic = /for schema public$|"public\.[^"]+" does not exist$/.test(message)
   if (isAboutPublic && /\bpublic"?\./i.test(sql))
-    return `The file names the schema public, as drizzle-kit does by default. If the service has its own schema, declare the tables in that schema and generate the file again (${SCHEMA_RECIPE}).`
+    return `The file names the schema public, but the service may have its own. Remove that name, or set \`schemaName: 'public'\` (${SCHEMA_RECIPE}).`
   const isDenied = code === NOT_PERMITTED && message.includes('for database')
   if ((isDenied && /\bcreate\s+schema\b/i.test(sql)) || code === DUPLICATE_SCHEMA)
     return `Create the schema only if it is missing, in a DO block, because even CREATE SCHEMA IF NOT EXISTS needs a privilege on the database. With Drizzle, do not export the pgSchema (${SCHEMA_RECIPE}). If another tool has already applied the file, record that with \`holdfast migrate --service <name> --baseline <file>\`.`

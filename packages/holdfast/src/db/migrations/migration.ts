@@ -19,6 +19,8 @@ export interface Migration {
    * then identifies the migration instead of `number`.
    */
   readonly path?: string
+  /** True if drizzle-kit generated it. */
+  readonly isFromDrizzle?: boolean
   /** True if the file is a whole schema, which is replaced when the schema changes. */
   readonly isSchemaDump?: boolean
 }

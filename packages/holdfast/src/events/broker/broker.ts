@@ -65,4 +65,11 @@ export interface BrokerFactory {
   (serviceContext: ServiceContext): Broker
   /** True for Kafka, which needs tables in the service's database, and supports named topics. */
   readonly isKafka?: boolean
+  /** The options of `kafka(…)`, with which the CLI connects too. */
+  readonly kafka?: {
+    readonly url: string
+    readonly replicas: number
+    readonly prefix?: string
+    readonly connection?: object
+  }
 }

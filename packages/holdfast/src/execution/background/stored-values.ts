@@ -97,12 +97,12 @@ export class StoredValues {
 
   /** Parses a principal that code outside a handler has supplied. */
   readonly checkPrincipal = async (
-    { name, service, principal }: { name: string; service: string; principal: Schema | undefined },
+    { name, principal }: { name: string; principal: Schema | undefined },
     value: object,
   ): Promise<Principal> => {
     const parsed =
       principal === undefined
-        ? { problem: `the contract '${service}' declares no \`principal\`` }
+        ? { problem: 'it is not declared with a contract that has a `principal`' }
         : await parsePrincipal(principal, Object(value))
     if ('principal' in parsed) return parsed.principal
     throw this.invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)

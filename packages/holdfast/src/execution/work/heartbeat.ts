@@ -25,6 +25,9 @@ interface Held {
   cancelExpiry?: () => void
 }
 
+/** The workers on one database share the connection. */
+const connections = new WeakMap<Database, { dedicated: Database | undefined; users: number }>()
+
 /** The heartbeat of one worker. */
 export class LeaseKeeper {
   readonly #context: ServiceContext
@@ -49,13 +52,20 @@ export class LeaseKeeper {
   }
 
   start(): void {
-    this.#dedicated = this.#context.database.openDedicated?.()
+    const { database } = this.#context
+    const shared = connections.get(database) ?? { dedicated: database.openDedicated?.(), users: 0 }
+    connections.set(database, shared)
+    shared.users += 1
+    this.#dedicated = shared.dedicated
     this.#loop.start()
   }
 
   async stop(): Promise<void> {
     await this.#loop.stop()
-    await this.#dedicated?.close()
+    const shared = connections.get(this.#context.database)
+    if (this.#dedicated === undefined || shared === undefined || (shared.users -= 1) > 0) return
+    connections.delete(this.#context.database)
+    await this.#dedicated.close()
   }
 
   /** Runs an attempt, and renews its lease meanwhile. */

@@ -135,7 +135,7 @@ function describe(
     name: name.replace(scheduleJobName(''), ''),
     tenant,
     id,
-    status: job ? statusOf(stored, paused.includes(jobOperation(job))) : 'undeclared',
+    status: job ? statusOf(stored, paused.includes(jobOperation(service.name, job))) : 'undeclared',
     cron,
     timeZone,
     declared: isInEffect ? null : { cron: own.cron, timeZone: own.timeZone },

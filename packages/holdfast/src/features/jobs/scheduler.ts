@@ -109,7 +109,7 @@ export class JobScheduler implements BackgroundWorker {
     // The slots of a pause count as missed.
     const overrides = this.#context.operatorOverrides?.find(
       this.#nowMs,
-      [jobOperation(job)],
+      [jobOperation(this.#context.service.name, job)],
       undefined,
     )
     if (overrides?.some(({ stored }) => stored.limits.pause) === true) return false

@@ -374,7 +374,7 @@ const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
 const INSERT_EVENT = `
   insert into hf.workflow_event (run, number, type, version, payload)
   select $1::text::uuid, $2::int, $3::text, $4::int, $5::text from hf.workflow_event where run = $1::text::uuid
-  having count(*) < ${EVENTS_MAX.count} and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}`
+  having count(*) < ${EVENTS_MAX.count} and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes} returning number`
 
 /** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4) */
 export async function storeEvent(

@@ -232,8 +232,8 @@ export class Replay {
   }
 
   #start(input: unknown): void {
-    const { workflow, principal } = this.#source
-    const operation = jobOperation(workflow.job)
+    const { service, workflow, principal } = this.#source
+    const operation = jobOperation(service.name, workflow.job)
     const context = { trace: NO_TRACE, deadline: undefined, operation, principal }
     // The function was declared for these steps and this input.
     const run = async (): Promise<unknown> => workflow.run(this.#steps() as never, input as never)

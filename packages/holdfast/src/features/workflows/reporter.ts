@@ -43,7 +43,7 @@ export class RunReporter {
     this.#context = {
       trace: this.#parent ?? childTrace(serviceContext.world.random, undefined),
       deadline: undefined,
-      operation: jobOperation(workflow.job),
+      operation: jobOperation(serviceContext.service.name, workflow.job),
       principal,
       background: { kind: 'workflows' },
     }

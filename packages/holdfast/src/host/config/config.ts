@@ -12,6 +12,7 @@ import { describeEtcdProblem, type EtcdOptions } from './etcd-config.ts'
 import {
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
+  hasOutsideCallers,
   isForeign,
   isThirdParty,
   type System,
@@ -40,6 +41,8 @@ export interface Config extends ReplicaConfig {
   readonly public: Required<PublicOptions>
   /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
+  /** False if only the services in this process call each other, which then needs no port. */
+  readonly opensInternalPorts: boolean
   /** The internal port of each service in this process, by service name. */
   readonly servicePorts: ReadonlyMap<string, number>
   /** How long requests are still served after readiness starts to fail, in ms. */
@@ -47,13 +50,20 @@ export interface Config extends ReplicaConfig {
   /** How long running jobs may continue after readiness starts to fail, in ms. */
   readonly shutdownGraceMs: number
   readonly directory: string
-  readonly poolSize: number
-  /** The database server for all services, or `undefined` to use embedded databases. */
+  /** If it is not set, the pools fit the server's limit. */
+  readonly poolSize: number | undefined
+  /** The database for all services, or `undefined` to use embedded databases. */
   readonly databaseUrl: string | undefined
   /** The database URLs of individual services, by service name. */
   readonly databaseUrls: ReadonlyMap<string, string>
   /** The files that hold the services' database passwords, by service name. */
   readonly databasePasswordFiles: ReadonlyMap<string, string>
+  /** The option of `serve` with this name. No variable sets it. */
+  readonly databaseCredentials?: CredentialsCallback | undefined
+  /** The settings and the size of the application's `pg.Pool`, if it has passed one. */
+  readonly applicationPool?:
+    | { readonly driver: object; readonly max: number | undefined }
+    | undefined
   /** The shards of the sharded services, by service name. */
   readonly shards: ReadonlyMap<string, readonly ShardConfig[]>
   /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
@@ -83,6 +93,12 @@ export interface Config extends ReplicaConfig {
   readonly etcd: EtcdOptions | undefined
 }
 
+type Login = { readonly user?: string | undefined; readonly password: string } | undefined
+type CredentialsCallback = (service: string, shard?: string) => Login | Promise<Login>
+
+/** Each of these says that other processes call this one. */
+const INTERNAL_PORT_VARIABLE = /^HOLDFAST_(?:SERVICES$|INTERNAL_|TLS_|MESH_|ALLOW_PLAINTEXT$)/
+
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
@@ -98,7 +114,8 @@ export function readConfig(environment: Environment, system: System): Config {
   const portLimits = { fallback: 4_000, min: 0, max: 65_535 - names.length }
   const port = readInteger(environment, 'PORT', portLimits, problems)
   const config: Config = {
-    host: environment['HOST'] || '127.0.0.1',
+    host:
+      environment['HOST'] || (environment['NODE_ENV'] === 'production' ? '0.0.0.0' : '127.0.0.1'),
     internalHost: readInternalHost(environment, problems),
     ...readInternalPorts(environment, system, services, problems),
     public: {
@@ -111,6 +128,11 @@ export function readConfig(environment: Environment, system: System): Config {
       ),
     },
     port,
+    opensInternalPorts:
+      hasOutsideCallers(system) ||
+      Object.entries(environment).some(
+        ([name, value]) => value && INTERNAL_PORT_VARIABLE.test(name),
+      ),
     servicePorts: readServicePorts(environment, system, { services, port }, problems),
     shutdownGraceMs: readInteger(
       environment,
@@ -120,12 +142,13 @@ export function readConfig(environment: Environment, system: System): Config {
     ),
     shutdownDelayMs: readShutdownDelay(environment, problems),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
-    poolSize: readInteger(
-      environment,
-      'HOLDFAST_DB_POOL_SIZE',
-      { fallback: 10, min: 1, max: 100 },
-      problems,
-    ),
+    poolSize:
+      readInteger(
+        environment,
+        'HOLDFAST_DB_POOL_SIZE',
+        { fallback: 0, min: 1, max: 100 },
+        problems,
+      ) || undefined,
     databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
     databaseUrls: readByName(names, (name) =>
       readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
@@ -237,15 +260,12 @@ function readServicePorts(
   return ports
 }
 
-/** Kubernetes, ECS and Heroku kill a process 30 seconds after asking it to stop. */
-export const SHUTDOWN_GRACE_MS = { fallback: 25_000, min: 0, max: 86_400_000 }
+/** Docker and Cloud Run kill a process 10 seconds after asking it to stop, and handing a job over takes up to 4. */
+export const SHUTDOWN_GRACE_MS = { fallback: 5_000, min: 0, max: 86_400_000 }
 
-/**
- * Only production has a load balancer to wait for. In a rolling restart, nginx by default avoids the
- * previous instance for up to 11 seconds after it is ready, so this one has to serve for longer.
- */
+/** Only production has a load balancer to wait for. The last public request then has its 5 seconds. */
 function readShutdownDelay(environment: Environment, problems: string[]): number {
-  const fallback = environment['NODE_ENV'] === 'production' ? 12_000 : 0
+  const fallback = environment['NODE_ENV'] === 'production' ? 3_000 : 0
   const limits = { fallback, min: 0, max: 300_000 }
   return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
 }

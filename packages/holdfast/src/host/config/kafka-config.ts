@@ -17,6 +17,9 @@ export interface KafkaAddress {
 
 /** The configuration of Kafka as the broker. */
 export interface KafkaConfig {
+  /** The options of `kafka(…)` with these names. No variable sets them. */
+  readonly prefix?: string | undefined
+  readonly connection?: object | undefined
   readonly url: string
   /** The URLs of individual services, with their credentials, by service name. */
   readonly urlsByService: ReadonlyMap<string, string>

@@ -22,7 +22,10 @@ function read(environment: Record<string, string>, services = ['orders']) {
 
 const starts = (internalHost: string, nodeEnv?: string, environment = {}): boolean => {
   try {
-    assertPortsAreProtected({ security: read(environment).security, internalHost }, nodeEnv)
+    assertPortsAreProtected(
+      { security: read(environment).security, internalHost, opensInternalPorts: true },
+      nodeEnv,
+    )
     return true
   } catch {
     return false

@@ -146,10 +146,18 @@ export function isLoopback(address: string): boolean {
  * @throws HF_CONFIG_INVALID (effect none)
  */
 export function assertPortsAreProtected(
-  { security, internalHost }: { readonly security: SecurityConfig; readonly internalHost: string },
+  {
+    security,
+    internalHost,
+    opensInternalPorts,
+  }: {
+    readonly security: SecurityConfig
+    readonly internalHost: string
+    readonly opensInternalPorts: boolean
+  },
   nodeEnv: string | undefined,
 ): void {
-  if (security.kind !== 'plaintext' || security.isAllowed) return
+  if (!opensInternalPorts || security.kind !== 'plaintext' || security.isAllowed) return
   if (allowsPlaintext(internalHost, nodeEnv)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers${isLoopback(internalHost) ? ', and NODE_ENV is production' : ''}`,

@@ -3,6 +3,7 @@
  */
 import type { Duration } from '../../base/time/index.ts'
 import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
+import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 import type { PrincipalContext } from '../principal.ts'
@@ -84,10 +85,11 @@ export type JobShardKey<C, Input, IsSharded> = [IsSharded] extends [true]
     }
   : unknown
 
-/** A declared job, with the defaults applied. List it in its service's `jobs`. */
+/** A declared job, with the defaults applied. List it in the `jobs` of `startWorker` or of a service. */
 export interface Job<Input = never, Result = unknown>
   extends JobReference<Input, Result>, QueueLimits {
-  readonly service: string
+  /** `undefined` if it was declared without a contract, so that a worker or any service can list it. */
+  readonly service: string | undefined
   /** The principal schema of the service's contract, if it has one. */
   readonly principal: Schema | undefined
   readonly input: Schema
@@ -109,6 +111,20 @@ export interface Job<Input = never, Result = unknown>
   readonly schedule?: Schedule
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
+}
+
+type AnyOptions = JobOptions<never, never, Schema, Schema, Schema> & Pick<Job, 'shardBy'>
+
+/** The arguments of `job` and `workflow`. */
+export type DeclarationArguments<Options> = [Options] | [Contract, unknown, Options]
+
+/** Returns what a job takes from its contract, if it has one, and its options. */
+export function splitArguments<Options>(
+  args: DeclarationArguments<Options>,
+): [Pick<Job, 'service' | 'principal'>, Options] {
+  if (args.length === 1) return [{ service: undefined, principal: undefined }, args[0]]
+  const { name, principal } = args[0]['~contract']
+  return [{ service: name, principal }, args[2]]
 }
 
 const OPTIONS: readonly string[] = [
@@ -134,14 +150,15 @@ const OPTIONS: readonly string[] = [
 const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
 
 /**
- * Declares a job of the service that implements `contract` and owns `db`. It exists only if the
- * transaction that enqueues it commits, and the transaction of `complete` commits exactly once.
+ * Declares a job. It exists only if the transaction that enqueues it commits, and the transaction of `complete`
+ * commits exactly once. With the `contract` and the `db` of a service, it can also emit that service's events, and
+ * has its principal and its SQL client.
  *
  * An attempt holds a lease (Gray and Cheriton, SOSP 1989), which also fences its transactions.
  *
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
  * @example
- * const settle = job(orders, database, {
+ * const settle = job({
  *   name: 'settle',
  *   input: z.object({ orderId: z.string(), url: z.url() }),
  *   run: async ({ input, signal, complete, retryAfter }) => {
@@ -151,6 +168,11 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
  * })
  */
 export function job<
+  I extends Schema,
+  R extends Schema = Schema<void, void>,
+  P extends Schema = Schema<never, never>,
+>(options: JobOptions<Contract, HandlerExecutor, I, R, P>): Job<InputOf<I>, OutputOf<R>>
+export function job<
   C extends Contract,
   Tx,
   I extends Schema,
@@ -159,19 +181,20 @@ export function job<
   IsSharded extends boolean = false,
 >(
   contract: C,
-  _db: MaybeSharded<Tx, IsSharded>,
+  db: MaybeSharded<Tx, IsSharded>,
   options: JobOptions<C, Tx, I, R, P> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
-): Job<InputOf<I>, OutputOf<R>> {
+): Job<InputOf<I>, OutputOf<R>>
+export function job(...args: DeclarationArguments<never>): Job {
+  const [owner, options] = splitArguments<AnyOptions>(args)
   const { name, input, result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`
   assertKnownOptions(where, options, OPTIONS)
   assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace'])
-  const declared: Job<InputOf<I>, OutputOf<R>> = {
+  const declared: Job = {
     name,
-    service: contract['~contract'].name,
-    principal: contract['~contract'].principal,
+    ...owner,
     input,
     result,
     checkpoint,
@@ -185,7 +208,7 @@ export function job<
     version,
     upcast,
     // The service checks that this is a function.
-    shardBy: (options as Pick<Job, 'shardBy'>).shardBy,
+    shardBy: options.shardBy,
     location: findCallerLocation(),
   }
   const problem = findJobProblem(declared) ?? checkVersions(version, upcast, 'an input')
@@ -194,7 +217,7 @@ export function job<
 }
 
 /** Returns the name of a job in telemetry, such as `reports#export`, or that of its workflow or its schedule. */
-export function jobOperation({ service, name, workflow, schedule }: Job): string {
+export function jobOperation(service: string, { name, workflow, schedule }: Job): string {
   if (schedule !== undefined) return scheduleOperation(service, schedule.name)
   return workflow === undefined ? `${service}#${name}` : `${service}:${workflow}`
 }
@@ -202,7 +225,7 @@ export function jobOperation({ service, name, workflow, schedule }: Job): string
 /** Checks a service's `jobs`. @throws HF_DECLARATION_INVALID */
 export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
   const where = `service '${service}'`
-  for (const [index, { name, service: owner }] of jobs.entries()) {
+  for (const [index, { name, service: owner = service }] of jobs.entries()) {
     if (owner !== service)
       throw invalidDeclaration(where, `job '${name}' is declared for '${owner}'`)
     if (jobs.findIndex((each) => each.name === name) !== index)

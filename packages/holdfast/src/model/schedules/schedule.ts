@@ -3,6 +3,7 @@
  */
 import { CronSlots, type Duration, durationMs } from '../../base/time/index.ts'
 import type { Contract } from '../contract.ts'
+import type { HandlerExecutor } from '../executor.ts'
 import {
   type BasePrepareContext,
   type Handler,
@@ -103,7 +104,7 @@ const TIMEOUT_MS_MAX = 3_600_000
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid, or if the expression never
  *   matches a date.
  */
-export function schedule<C extends Contract, Tx>(
+export function schedule<C extends Contract = Contract, Tx = HandlerExecutor>(
   name: string,
   options: ScheduleOptions,
   definition: HandlerDefinition<SchedulePrepareContext<Tx>, ScheduleContext<C, Tx>, void>,

@@ -9,7 +9,7 @@ import { eventSourcesOf, type Workflow } from './workflow.ts'
 export function assertWorkflowsBelong(service: string, workflows: readonly Workflow[]): void {
   const where = `service '${service}'`
   for (const [index, { name, job }] of workflows.entries()) {
-    if (job.service !== service)
+    if ((job.service ?? service) !== service)
       throw invalidDeclaration(where, `workflow '${name}' is declared for '${job.service}'`)
     if (workflows.findIndex((each) => each.name === name) !== index)
       throw invalidDeclaration(where, `two workflows are named '${name}'`)

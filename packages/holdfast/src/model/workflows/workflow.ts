@@ -13,9 +13,16 @@ import {
   type ReceivedPayload,
   type Upcasters,
 } from '../contract.ts'
+import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
-import { findJobProblem, type Job, type JobShardKey } from '../jobs/job.ts'
+import {
+  type DeclarationArguments,
+  findJobProblem,
+  type Job,
+  type JobShardKey,
+  splitArguments,
+} from '../jobs/job.ts'
 import { assertKnownOptions, invalidDeclaration, optionMs } from '../options.ts'
 import type { InputOf, OutputOf, Schema } from '../schema.ts'
 import type { ShardKeyFunction } from '../sharding/sharding-options.ts'
@@ -34,6 +41,9 @@ export interface EventSource<E = NamedOperation<Event>> {
 }
 
 type EventTable = Readonly<Record<string, Schema | EventSource>>
+
+// oxlint-disable-next-line typescript/no-generated-empty-object-type -- It is meant to have no keys.
+type NoEvents = Record<never, never>
 
 type SentPayloads<Events> = {
   readonly [K in keyof Events]: Events[K] extends Schema ? InputOf<Events[K]> : never
@@ -119,7 +129,7 @@ export interface WorkflowOptions<
   readonly upcast?: Upcasters
 }
 
-/** A declared workflow, with the defaults applied. List it in its service's `workflows`. */
+/** A declared workflow, with the defaults applied. List it in the `workflows` of `startWorker` or of a service. */
 export interface Workflow<
   Input = never,
   Result = unknown,
@@ -135,6 +145,9 @@ export interface Workflow<
   readonly onCompensated: ((context: never) => unknown) | undefined
   readonly timeoutMs: number | undefined
 }
+
+type AnyOptions = WorkflowOptions<never, never, Schema, unknown, EventTable, Schema> &
+  Pick<Job, 'shardBy'>
 
 const OPTIONS: readonly string[] = [
   'name',
@@ -160,8 +173,9 @@ const OPTIONS: readonly string[] = [
 export const WORKFLOW_JOB_PREFIX = 'workflow:'
 
 /**
- * Declares a workflow of the service that implements `contract` and owns `db`. Either its function returns, or every
- * step that may have had an effect is compensated, in reverse order. Any instance of the service can continue a run.
+ * Declares a workflow. Either its function returns, or every step that may have had an effect is compensated, in
+ * reverse order. Any instance can continue a run. With the `contract` and the `db` of a service, it can also emit
+ * that service's events, and has its principal and its SQL client.
  *
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
  * @example
@@ -177,20 +191,29 @@ export const WORKFLOW_JOB_PREFIX = 'workflow:'
  * })
  */
 export function workflow<
+  I extends Schema,
+  R,
+  Events extends EventTable = NoEvents,
+  O extends Schema = Schema<never, never>,
+>(
+  options: WorkflowOptions<Contract, HandlerExecutor, I, R, Events, O>,
+): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>>
+export function workflow<
   C extends Contract,
   Tx,
   I extends Schema,
   R,
-  // oxlint-disable-next-line typescript/no-generated-empty-object-type -- By default, it has no events.
-  Events extends EventTable = Record<never, never>,
+  Events extends EventTable = NoEvents,
   O extends Schema = Schema<never, never>,
   IsSharded extends boolean = false,
 >(
   contract: C,
-  _db: MaybeSharded<Tx, IsSharded>,
+  db: MaybeSharded<Tx, IsSharded>,
   options: WorkflowOptions<C, Tx, I, R, Events, O> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
-): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>> {
+): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>>
+export function workflow(...args: DeclarationArguments<never>): Workflow {
+  const [owner, options] = splitArguments<AnyOptions>(args)
   const { name, input, id, events = {}, output, run, onCompensated, key, timeout } = options
   const { version = 1, upcast = {} } = options
   const where = `workflow '${name}'`
@@ -198,8 +221,7 @@ export function workflow<
   const job: Job = {
     name: WORKFLOW_JOB_PREFIX + name,
     workflow: name,
-    service: contract['~contract'].name,
-    principal: contract['~contract'].principal,
+    ...owner,
     input,
     // Only steps have code that the worker runs and times.
     run: () => {},
@@ -211,7 +233,7 @@ export function workflow<
     version,
     upcast,
     // The service checks that this is a function.
-    shardBy: (options as Pick<Job, 'shardBy'>).shardBy,
+    shardBy: options.shardBy,
     location: findCallerLocation(),
   }
   const timeoutMs = timeout === undefined ? undefined : optionMs(where, 'timeout', timeout)

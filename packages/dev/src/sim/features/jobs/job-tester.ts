@@ -62,9 +62,11 @@ export interface JobTesterOptions {
   readonly findDatabases: (service: string) => readonly DatabaseServer[]
 }
 
+type ServiceJob = Job & { readonly service: string; readonly operation: string }
+
 /** One job of a run. Its counts include all attempts. */
 interface ObservedJob {
-  readonly job: Job
+  readonly job: ServiceJob
   readonly id: string
   readonly ordinal: number
   readonly chosen: { readonly case: JobCase | undefined; readonly position: number }
@@ -75,11 +77,11 @@ interface ObservedJob {
 /** Tests the jobs of one run. */
 export class JobTester implements SimulatedFeature {
   readonly #options: JobTesterOptions
-  readonly #declared: readonly Job[]
+  readonly #declared: readonly ServiceJob[]
   readonly #byId = new Map<string, ObservedJob>()
   /** The jobs of the running attempts, by trace. */
   readonly #byTrace = new Map<string, ObservedJob>()
-  readonly #ordinals = new Map<Job, number>()
+  readonly #ordinals = new Map<ServiceJob, number>()
   readonly #counts = new Map<string, number>()
   readonly #retried = new Set<string>()
   #busyUntilUs = 0
@@ -89,7 +91,9 @@ export class JobTester implements SimulatedFeature {
     this.#options = options
     // A schedule has one transaction, which the ordinary faults cover, and no handler can cancel it.
     this.#declared = options.system.services
-      .flatMap(({ jobs }) => jobs)
+      .flatMap(({ name, jobs }) =>
+        jobs.map((job) => ({ ...job, service: name, operation: jobOperation(name, job) })),
+      )
       .filter(({ schedule, workflow }) => (schedule ?? workflow) === undefined)
   }
 
@@ -133,13 +137,13 @@ export class JobTester implements SimulatedFeature {
     if (!continues) this.#byTrace.delete(traceId)
   }
 
-  #observe(job: Job, id: string): ObservedJob {
+  #observe(job: ServiceJob, id: string): ObservedJob {
     const known = this.#byId.get(id)
     if (known !== undefined) return known
     const ordinal = this.#ordinals.get(job) ?? 0
     this.#ordinals.set(job, ordinal + 1)
     const draw = (what: string): number =>
-      randomFor(this.#options.seed, `${what} of ${jobOperation(job)}`, ordinal)
+      randomFor(this.#options.seed, `${what} of ${job.operation}`, ordinal)
     const cases = JOB_CASES.filter(
       (each) => ordinal < JOBS_MAX && this.#explainExclusion(job, each) === undefined,
     )
@@ -175,14 +179,14 @@ export class JobTester implements SimulatedFeature {
     if (this.#isFinished) return false
     const [side, position] = name === 'crash-after' ? ['after', commits + 1] : ['before', accesses]
     return this.#options.faults.injectDirected(
-      `${KINDS[name]}:${jobOperation(job)} ${side} ${position}#${ordinal}`,
+      `${KINDS[name]}:${job.operation} ${side} ${position}#${ordinal}`,
       chosen.case === name && chosen.position === position,
     )
   }
 
   /** Crashes the process as soon as its current event ends. */
   #crash(observed: ObservedJob, worker: Incarnation, covered: JobCase): void {
-    const name = jobOperation(observed.job)
+    const name = observed.job.operation
     const run = (): void => {
       if (worker.isDead) return
       worker.process.crash(`killed at ${name}`)
@@ -212,7 +216,7 @@ export class JobTester implements SimulatedFeature {
       retryWhenIdle(scheduler, server, () => server.write(JOB_SIMULATOR_SQL.retry, [id]))
   }
 
-  #explainExclusion(job: Job, name: JobCase): string | undefined {
+  #explainExclusion(job: ServiceJob, name: JobCase): string | undefined {
     const { mustComplete, allowed } = this.#options
     if (name === 'cancel' && mustComplete(job.service, job.name))
       return 'its workflow would need an operator'
@@ -220,12 +224,12 @@ export class JobTester implements SimulatedFeature {
   }
 
   #record({ job, commits }: ObservedJob, what: JobCase | 'attempt'): void {
-    const key = `${jobOperation(job)} ${Math.min(commits + 1, COMMIT_ROWS_MAX)} ${what}`
+    const key = `${job.operation} ${Math.min(commits + 1, COMMIT_ROWS_MAX)} ${what}`
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1)
   }
 
-  #rate(declared: Job, commit: number): JobCommitCoverage {
-    const job = jobOperation(declared)
+  #rate(declared: ServiceJob, commit: number): JobCommitCoverage {
+    const job = declared.operation
     const countOf = (what: string): number => this.#counts.get(`${job} ${commit} ${what}`) ?? 0
     const attempts = countOf('attempt')
     const cases = JOB_CASES.map((each) =>

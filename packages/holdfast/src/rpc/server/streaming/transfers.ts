@@ -12,8 +12,8 @@ import { FairSlots } from '../../../policy/index.ts'
 
 const SLOTS = { uploads: 256, downloads: 1_024, 'event streams': 10_000 }
 
-/** It leaves time for the rest of the shutdown within Kubernetes' default of 30 s. */
-const DRAIN_MS = 10_000
+/** It leaves time for the rest of the shutdown within Docker's default of 10 s. */
+const DRAIN_MS = 5_000
 
 /** What is being transferred. */
 export type TransferKind = keyof typeof SLOTS

@@ -1,0 +1,76 @@
+/**
+ * Finds the system to simulate in a module. The declarations of a worker get one command for each way in which an
+ * application can give them work, so that a generated workload reaches them.
+ */
+import {
+  command,
+  type Contract,
+  contract,
+  isHoldfastError,
+  service,
+  sql,
+  system,
+  type System,
+  type TransactionContext,
+  type Workflow,
+} from 'holdfast'
+import { findDeclarations, findSystem, isSystem, type Schema, WORKER } from 'holdfast/internal'
+
+type Context = TransactionContext<Contract, unknown> & { readonly input: never }
+
+type Entry = readonly [name: string, input: Schema, handler: (context: Context) => Promise<unknown>]
+
+/** `migrations` creates the tables of a worker's application. */
+export function findSimulatedSystem(
+  exports: Readonly<Record<string, unknown>>,
+  migrations?: URL,
+): System | undefined {
+  if (Object.values(exports).some(isSystem)) return findSystem(exports)
+  const { jobs = [], workflows = [], schedules = [], dependencies = [] } = findDeclarations(exports)
+  const entries = [
+    ...jobs.map((job): Entry => [
+      `enqueue-${job.name}`,
+      job.input,
+      (context) => context.jobs.enqueue(job, context.input),
+    ]),
+    ...workflows.flatMap(listEntries),
+  ].map(([name, ...rest]): Entry => [
+    name.replaceAll(/[^A-Za-z\d]+(.?)/g, (_, next: string) => next.toUpperCase()).slice(0, 63),
+    ...rest,
+  ])
+  const operations = entries.map(([name, input]) => [
+    name,
+    command({ input, idempotencyKey: 'from-caller' }),
+  ])
+  const handlers = entries.map(([name, , run]) => [
+    name,
+    async (context: Context) => void (await run(context)),
+  ])
+  const declared: Contract = contract(WORKER, Object.fromEntries(operations))
+  const options = {
+    jobs,
+    workflows,
+    schedules,
+    dependencies,
+    handlers: Object.fromEntries(handlers),
+  }
+  const db = sql({ migrations, migratedBy: 'external' })
+  return system(WORKER, { services: [service(declared, db, options)] })
+}
+
+function listEntries(workflow: Workflow): readonly Entry[] {
+  const start = ({ workflows, input }: Context): Promise<unknown> =>
+    workflows.start(workflow, input).catch((error: unknown) => {
+      // Generated inputs repeat IDs.
+      if (!isHoldfastError(error, 'HF_WORKFLOW_CONFLICT')) throw error
+    })
+  const sends = Object.entries(workflow.events).flatMap(([type, schema]): Entry[] => {
+    const send = async ({ workflows, input }: Context): Promise<unknown> => {
+      const [run] = await workflows.list(workflow, { status: 'running', limit: 1 })
+      // The type is one of this workflow's.
+      return run && workflows.send(workflow, run.id, type as never, input)
+    }
+    return '~standard' in schema ? [[`send-${workflow.name}-${type}`, schema, send]] : []
+  })
+  return [[`start-${workflow.name}`, workflow.job.input, start], ...sends]
+}

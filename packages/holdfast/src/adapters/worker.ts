@@ -1,0 +1,137 @@
+/**
+ * Runs jobs, workflows and schedules inside an application that uses nothing else of Holdfast (ADR 0104).
+ */
+import type { PoolConfig } from 'pg'
+import { assert, HoldfastError } from '../base/errors/index.ts'
+import { type Database, frameworkExecutor } from '../db/index.ts'
+import { type RunningSystem, serviceContextOf } from '../host/index.ts'
+import { assertKnownOptions, type WorkerDeclarations, workerSystem } from '../model/index.ts'
+import { APPLICATION_POOL, type InternalServeOptions, ON_HOST_STARTED } from './internal-options.ts'
+import { standaloneWork, type StandaloneWork } from './jobs-in.ts'
+import { type ServeOptions, serveWith } from './serve.ts'
+
+/** The part of a `pg.Pool` that Holdfast reads. */
+export interface PoolSettings {
+  readonly options: object
+}
+
+/** Options for `startWorker`. */
+export interface WorkerOptions
+  extends
+    WorkerDeclarations,
+    Pick<
+      ServeOptions,
+      'environment' | 'overrides' | 'databaseCredentials' | 'onTelemetry' | 'onLog' | 'onSpan'
+    > {
+  /**
+   * The application's `pg.Pool`. The worker opens its own connections with the same settings, so that a
+   * busy pool cannot cost jobs their leases.
+   *
+   * @defaultValue the database of `DATABASE_URL`
+   */
+  readonly pool?: PoolSettings | undefined
+}
+
+/** A worker that has started. */
+export interface RunningWorker
+  extends StandaloneWork, Pick<RunningSystem, 'adminOrigin' | 'inspect'> {
+  /** Starts nothing more, gives running jobs `HOLDFAST_SHUTDOWN_GRACE_MS` to finish, and closes its connections. */
+  drain(): Promise<void>
+}
+
+const OPTIONS = [
+  'jobs',
+  'workflows',
+  'schedules',
+  'dependencies',
+  'pool',
+  'environment',
+  'overrides',
+  'databaseCredentials',
+  'onTelemetry',
+  'onLog',
+  'onSpan',
+]
+
+const TRANSACTION = { timeoutMs: 30_000 }
+
+/**
+ * Runs jobs, workflows and schedules on the application's database until `drain` is called. It creates the
+ * schema `hf` there, and opens no port. Any number of processes can run the same worker.
+ *
+ * @throws HF_CONFIG_INVALID, HF_DECLARATION_INVALID, HF_DB_*, HF_MIGRATION_* (effect none)
+ * @example
+ * const welcome = job({ name: 'welcome', input: z.email(), run: ({ input }) => console.log(input) })
+ * const worker = await startWorker({ jobs: [welcome] })
+ * await worker.jobs.enqueue(welcome, 'ada@example.com')
+ */
+export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
+  assertKnownOptions('startWorker', options, OPTIONS)
+  const system = workerSystem(options)
+  const connection = options.pool && readPool(options.pool)
+  const given = options.environment ?? process.env
+  // The application's own PORT may be a pipe, and no load balancer waits for a worker.
+  const environment = {
+    ...given,
+    ...connection?.environment,
+    PORT: '0',
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+  }
+  if (!connection && !given['DATABASE_URL'])
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: '`startWorker` has no database',
+      fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
+    })
+  let database: Database | undefined
+  const running = await serveWith(
+    system,
+    {
+      ...connection,
+      ...options,
+      environment,
+      [ON_HOST_STARTED]: (host) => void (database = serviceContextOf(host).database),
+    },
+    () => ({ origin: '', close: async () => {} }),
+  )
+  const work = standaloneWork(system, (_service, run) => {
+    assert(database !== undefined, 'the service has started')
+    return database.transaction(TRANSACTION, (tx) => run(frameworkExecutor(tx)))
+  })
+  const { adminOrigin } = running
+  return { ...work, adminOrigin, inspect: () => running.inspect(), drain: () => running.drain() }
+}
+
+/** True for a `pg.Pool` of any copy of that package. */
+export function isPool(value: unknown): value is PoolSettings {
+  return 'totalCount' in Object(value) && typeof Object(value).options === 'object'
+}
+
+/** Returns the options of `serve` that lead to the database of a pool. @throws HF_CONFIG_INVALID (effect none) */
+export function readPool(pool: PoolSettings): ServeOptions & InternalServeOptions {
+  if (!isPool(pool))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: '`pool` is not a `pg.Pool`',
+      fix: 'With another driver, omit it and set DATABASE_URL.',
+    })
+  const config: PoolConfig = pool.options
+  const { connectionString, host = '', port = '', user = '', database = '', password } = config
+  const address = new URLSearchParams({ host, port: String(port), user })
+  const { ssl, options, stream, max } = config
+  const driver = {
+    ...(ssl !== undefined && { ssl }),
+    ...(options && { options }),
+    ...(stream && { stream }),
+  }
+  return {
+    environment: {
+      DATABASE_URL_WORKER: undefined,
+      DATABASE_URL: connectionString || `postgres:///${encodeURI(database)}?${address.toString()}`,
+    },
+    // As in `pg`, a connection string replaces the other settings.
+    databaseCredentials: async () =>
+      connectionString || !password
+        ? undefined
+        : { password: typeof password === 'string' ? password : await password() },
+    [APPLICATION_POOL]: { driver, max },
+  }
+}

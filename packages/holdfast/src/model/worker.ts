@@ -1,0 +1,68 @@
+/**
+ * The system behind `startWorker`: one service without operations, on the application's own database (ADR 0104).
+ */
+import { type Contract, contract } from './contract.ts'
+import type { Dependency } from './dependency.ts'
+import { type DatabaseOptions, type HandlerExecutor, sql } from './executor.ts'
+import type { Job } from './jobs/job.ts'
+import type { Schedule } from './schedules/schedule.ts'
+import { service } from './service.ts'
+import { type System, system } from './system.ts'
+import type { Workflow } from './workflows/workflow.ts'
+
+/** What a worker runs. A service can list the same values. */
+export interface WorkerDeclarations {
+  /** @defaultValue none */
+  readonly jobs?: readonly Job[] | undefined
+  /** @defaultValue none */
+  readonly workflows?: readonly Workflow[] | undefined
+  /** @defaultValue none */
+  readonly schedules?: readonly Schedule<Contract, HandlerExecutor>[] | undefined
+  /** The values that they obtain with `use`, in the order in which they are created. @defaultValue none */
+  readonly dependencies?: readonly Dependency[] | undefined
+}
+
+/** The name of that service and its system, in logs, metrics and the CLI. */
+export const WORKER = 'worker'
+
+/**
+ * Returns the system of a worker. `migrations` creates the application's tables in a test or a simulation.
+ *
+ * @throws HF_DECLARATION_INVALID if a declaration belongs to a service, or two have the same name.
+ */
+export function workerSystem(
+  { jobs = [], workflows = [], schedules = [], dependencies = [] }: WorkerDeclarations,
+  migrations?: DatabaseOptions['migrations'],
+): System {
+  const db = sql({ migrations, migratedBy: 'external', schemaName: 'public' })
+  const declared: Contract = contract(WORKER, {})
+  const options = { jobs, workflows, schedules, dependencies, handlers: {} }
+  return system(WORKER, { services: [service(declared, db, options)] })
+}
+
+/** Returns the declarations among the exports of a module. */
+export function findDeclarations(exports: Readonly<Record<string, unknown>>): WorkerDeclarations {
+  const values = [...new Set(Object.values(exports).flat())]
+  // Only the function that declares each kind creates objects with both members.
+  const having = <T>(...members: readonly (keyof T & string)[]): T[] =>
+    values.filter((value) => members.every((each) => each in Object(value))) as T[]
+  return {
+    jobs: having<Job>('onDuplicate', 'run'),
+    workflows: having<Workflow>('job', 'run'),
+    schedules: having<Schedule<Contract, HandlerExecutor>>('cron', 'handler'),
+    dependencies: having<Dependency>('create', 'close'),
+  }
+}
+
+/** Returns the first system among the exports of a module, or else that of a worker with the exported declarations. */
+export function findSystem(exports: Readonly<Record<string, unknown>>): System | undefined {
+  const declared = Object.values(exports).find(isSystem)
+  if (declared !== undefined) return declared
+  const worker = workerSystem(findDeclarations(exports))
+  return worker.services.some(({ jobs }) => jobs.length > 0) ? worker : undefined
+}
+
+/** True for the result of `system`. */
+export function isSystem(value: unknown): value is System {
+  return typeof value === 'object' && value !== null && 'eventEdges' in value && 'services' in value
+}
