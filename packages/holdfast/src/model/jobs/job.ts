@@ -115,13 +115,12 @@ export interface Job<Input = never, Result = unknown>
 
 type AnyOptions = JobOptions<never, never, Schema, Schema, Schema> & Pick<Job, 'shardBy'>
 
-/** The arguments of `job` and `workflow`. */
-export type DeclarationArguments<Options> = [Options] | [Contract, unknown, Options]
-
-/** Returns what a job takes from its contract, if it has one, and its options. */
+/** Returns what a job or a workflow takes from its contract, if it has one, and its options. */
 export function splitArguments<Options>(
-  args: DeclarationArguments<Options>,
+  given: readonly unknown[],
 ): [Pick<Job, 'service' | 'principal'>, Options] {
+  // These are the two overloads of `job` and `workflow`.
+  const args = given as [Options] | [Contract, unknown, Options]
   if (args.length === 1) return [{ service: undefined, principal: undefined }, args[0]]
   const { name, principal } = args[0]['~contract']
   return [{ service: name, principal }, args[2]]
@@ -185,7 +184,7 @@ export function job<
   options: JobOptions<C, Tx, I, R, P> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Job<InputOf<I>, OutputOf<R>>
-export function job(...args: DeclarationArguments<never>): Job {
+export function job(...args: unknown[]): Job {
   const [owner, options] = splitArguments<AnyOptions>(args)
   const { name, input, result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options

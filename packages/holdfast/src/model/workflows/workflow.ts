@@ -17,7 +17,6 @@ import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
 import {
-  type DeclarationArguments,
   findJobProblem,
   type Job,
   type JobShardKey,
@@ -212,7 +211,7 @@ export function workflow<
   options: WorkflowOptions<C, Tx, I, R, Events, O> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>>
-export function workflow(...args: DeclarationArguments<never>): Workflow {
+export function workflow(...args: unknown[]): Workflow {
   const [owner, options] = splitArguments<AnyOptions>(args)
   const { name, input, id, events = {}, output, run, onCompensated, key, timeout } = options
   const { version = 1, upcast = {} } = options
