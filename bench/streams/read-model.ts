@@ -40,7 +40,7 @@ function subject(
         body: JSON.stringify({ names: ['first'] }),
       })
       const receipts = posted.headers.get('holdfast-receipts') ?? 'missing'
-      const headers = sendsReceipt ? { 'holdfast-receipts': receipts } : {}
+      const headers = { 'holdfast-receipts': sendsReceipt ? receipts : 'none' }
       const measure = async (count: number): Promise<number> => {
         const startedMs = performance.now()
         for (let done = 0; done < count; done += 1) {

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
+import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
@@ -22,7 +23,12 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   },
   pnpm: checkPnpm,
   yarn: checkYarn,
-  sql: async () => checkDeclarations(await checkTemplate('sql')),
+  sql: async () => {
+    const project = await checkTemplate('sql')
+    await checkDeclarations(project)
+    await checkDeployment(project)
+  },
+  library: checkFirstJob,
   pgbouncer: checkPgBouncer,
   existing: checkExistingProject,
   scaffolder: checkPackedScaffolder,

@@ -30,18 +30,28 @@ export interface Project {
   readonly manager: 'npm' | 'pnpm' | 'yarn'
   /** Runs a bash command and returns its trimmed standard output. Throws if it fails. */
   run(command: string): Promise<string>
+  /** Starts a command without a shell, with further variables. */
+  start(command: string, variables: NodeJS.ProcessEnv): Program
   /** Runs `npm run dev` on free ports, and waits until it is ready. */
   dev(): Promise<DevServer>
 }
 
-/** A running `npm run dev`. */
-export interface DevServer extends AsyncDisposable {
+/** A running program. */
+export interface Program extends AsyncDisposable {
+  /** Waits for output that matches, after the previous match. */
+  waitFor(pattern: RegExp): Promise<RegExpExecArray>
+  output(): string
+  /** Signals the process group, as Ctrl-C does. */
+  stop(): Promise<void>
+  /** Sends SIGTERM to the first process only, as a platform does, and returns its exit code. */
+  terminate(): Promise<number | null>
+}
+
+/** A running `npm run dev`. `/Press Ctrl-C/` ends the output of each start. */
+export interface DevServer extends Program {
   readonly origin: string
   /** Includes the access token. */
   readonly consoleUrl: string
-  /** Waits for output that matches, after the previous match. `/Press Ctrl-C/` ends each start. */
-  waitFor(pattern: RegExp): Promise<RegExpExecArray>
-  stop(): Promise<void>
 }
 
 interface ProjectOptions {
@@ -74,6 +84,7 @@ export function emptyProject({
   return {
     folder,
     manager,
+    start: (command, variables) => startProgram(command, folder, { ...env, ...variables }),
     dev: async () => startDev(manager, folder, env),
     run: async (command) =>
       new Promise((resolve, reject) => {
@@ -102,9 +113,16 @@ function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
 
 async function startDev(manager: string, cwd: string, env: NodeJS.ProcessEnv): Promise<DevServer> {
   const port = await freePorts(6)
-  const child = spawn(manager, ['run', 'dev'], {
+  const program = startProgram(`${manager} run dev`, cwd, { ...env, PORT: String(port) })
+  const [, consoleUrl = ''] = await program.waitFor(/console +(http\S+)[^]*?Press Ctrl-C/)
+  return { ...program, origin: `http://localhost:${port}`, consoleUrl }
+}
+
+function startProgram(command: string, cwd: string, env: NodeJS.ProcessEnv): Program {
+  const [file = '', ...args] = command.split(' ')
+  const child = spawn(file, args, {
     cwd,
-    env: { ...env, PORT: String(port) },
+    env,
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   })
@@ -121,7 +139,6 @@ async function startDev(manager: string, cwd: string, env: NodeJS.ProcessEnv): P
     isClosed = true
     changes.emit('change')
   })
-  // Signals the process group, as Ctrl-C does.
   const interrupt = (): void => {
     if (!isClosed && child.pid !== undefined) process.kill(-child.pid, 'SIGINT')
   }
@@ -138,14 +155,13 @@ async function startDev(manager: string, cwd: string, env: NodeJS.ProcessEnv): P
         position += found.index + found[0].length
         return found
       }
-      assert.ok(
-        !isClosed && !signal.aborted,
-        `\`npm run dev\` did not print ${pattern}:\n${output}`,
-      )
+      assert.ok(!isClosed && !signal.aborted, `\`${command}\` did not print ${pattern}:\n${output}`)
       await once(changes, 'change', { signal }).catch(() => undefined)
     }
   }
-  const [, consoleUrl = ''] = await waitFor(/console +(http\S+)[^]*?Press Ctrl-C/)
-  const origin = `http://localhost:${port}`
-  return { origin, consoleUrl, waitFor, stop, [Symbol.asyncDispose]: stop }
+  const terminate = async (): Promise<number | null> => {
+    child.kill('SIGTERM')
+    return (await once(child, 'exit'))[0]
+  }
+  return { waitFor, output: () => output, stop, terminate, [Symbol.asyncDispose]: stop }
 }

@@ -41,6 +41,7 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['databases.ts', /\b(postgres|freshPostgresUrl)\b/, 'postgres'],
   ['broker-rig.ts', /\b(Rig|failureOfStart)\b/, 'postgres'],
   ['postgres-server.ts', /./, 'postgres'],
+  ['managed-postgres.ts', /./, 'postgres'],
   ['pgbouncer.ts', /./, 'pgbouncer'],
   ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],

@@ -116,7 +116,9 @@ export {
   levelOf,
   listDirectTargets,
   listPermissions,
+  isPrefixRoute,
   matchRoute,
+  methodsOf,
   type Objective,
   type Operation,
   type Outcome,
@@ -375,7 +377,9 @@ export {
 } from './cli/index.ts'
 export {
   bodyStyleOf,
+  isRawRoute,
   isStreamed,
+  type PublicCalls,
   type Streaming,
   findEventDependents,
   uploadBodyBytesMax,

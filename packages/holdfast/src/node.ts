@@ -31,6 +31,8 @@ export {
   nodeListener,
   nodeWorld,
   outbox,
+  safeFetch,
+  type SafeFetchOptions,
   serve,
   type ServeOptions,
   type RunningWorker,

@@ -1,5 +1,5 @@
 /**
- * Browsers and generated clients read their writes on the public port.
+ * Generated clients read their writes on the public port.
  */
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
@@ -7,30 +7,8 @@ import { test } from 'node:test'
 import type { Contract } from 'holdfast'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { CookieJar } from '../../support/read-model/cookie-jar.ts'
 import { startBlog } from '../../support/read-model/running.ts'
 import { articles, buildBlog } from '../../support/read-model/system.ts'
-
-test('a client that only keeps cookies reads its write, and then has no cookie left', async () => {
-  await using blog = await startBlog(freshPostgresUrl, 'read-your-writes')
-  const jar = new CookieJar()
-  const posted = await fetch(`${blog.origin}/articles`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ names: ['first', 'second'] }),
-  })
-  jar.store(posted.headers.getSetCookie())
-  const read = await fetch(`${blog.origin}/feed`, { headers: { cookie: jar.header } })
-  jar.store(read.headers.getSetCookie())
-
-  assert.match(
-    posted.headers.getSetCookie()[1] ?? '',
-    /; Max-Age=900; Path=\/; HttpOnly; SameSite=Lax$/,
-  )
-  assert.equal((await read.text()).match(/first|second/g)?.length, 2)
-  assert.equal(read.headers.get('cache-control'), 'no-store')
-  assert.equal(jar.header, '')
-})
 
 async function connect(origin: string, contract: Contract) {
   const source = stripTypeScriptTypes(generateClient(contract))

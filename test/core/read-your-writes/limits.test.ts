@@ -1,5 +1,5 @@
 /**
- * The bounds on receipts and their cookies, and the declarations that are refused.
+ * The bounds on receipts, and the declarations that are refused.
  */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
@@ -11,12 +11,6 @@ import {
   ReceiptSet,
   toPlaceholder,
 } from '../../../packages/holdfast/src/db/positions/index.ts'
-import {
-  hasOtherCookies,
-  readReceiptCookies,
-  writeReceiptCookies,
-} from '../../../packages/holdfast/src/rpc/server/receipts/cookies.ts'
-import { CookieJar } from '../../support/read-model/cookie-jar.ts'
 import { buildBlog } from '../../support/read-model/system.ts'
 
 const receiptAt = (ms: number, reader = 'feed'): string =>
@@ -30,21 +24,16 @@ test('a full set affects only the readers whose receipts it drops', () => {
   assert.deepEqual(set.all, [toPlaceholder(receiptAt(2, 'search')), ...young])
 })
 
-test('a browser that only writes keeps what it needs, in headers of a bounded size', () => {
-  const jar = new CookieJar()
+test('a client that only writes gets headers of a bounded size', () => {
+  let kept: readonly string[] = []
   for (let round = 0; round < 30; round += 1) {
-    const set = new ReceiptSet([...readReceiptCookies(jar.header).values()])
+    const set = new ReceiptSet(kept)
     set.add(Array.from({ length: 16 }, (_, index) => receiptAt(16 * round + index)))
-    const changes = set.changes() ?? assert.fail()
-    const cookies = writeReceiptCookies(jar.header, changes, set.all)
-    jar.store(cookies)
+    kept = set.all
 
-    assert.ok(set.all.every((each) => jar.header.includes(each)))
-    assert.ok([formatReceiptChanges(changes), ...cookies].join('\r\nset-cookie: ').length < 3_000)
-    assert.ok(jar.header.length < 3_600)
+    assert.ok(formatReceiptChanges(set.changes() ?? assert.fail()).length < 1_000)
+    assert.ok(kept.length <= 33)
   }
-  assert.equal(hasOtherCookies(jar.header), false)
-  assert.equal(hasOtherCookies(`${jar.header}; session=1`), true)
 })
 
 test('a cache in front of a read model is refused, also behind another service', () => {

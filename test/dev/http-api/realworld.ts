@@ -1,6 +1,6 @@
 /**
- * `npm run test:realworld -- FOLDER` runs RealWorld's suite against `examples/conduit`, without delays
- * or retries. FOLDER is `specs/api/hurl` in a clone of https://github.com/realworld-apps/realworld.
+ * `npm run test:realworld -- FOLDER` runs RealWorld's suite against `examples/conduit`. Hurl sends no receipts, so
+ * it pauses between requests for the feed. FOLDER is `specs/api/hurl` in a clone of https://github.com/realworld-apps/realworld.
  */
 import { globSync } from 'node:fs'
 import { installTool } from '../../../tools/test/install-servers.ts'
@@ -14,4 +14,4 @@ if (files.length === 0 || others.length > 0)
 const hurl = installTool('hurl')
 await using stack = new AsyncDisposableStack()
 const variables = [`--variable=host=${await startConduit(stack)}`, '--variable=uid=run1']
-await runTool(hurl, ['--test', '--jobs=1', ...variables, ...files], folder)
+await runTool(hurl, ['--test', '--jobs=1', '--delay=100ms', ...variables, ...files], folder)

@@ -60,7 +60,7 @@ for (const [name, chunk] of Object.entries({
       for (; sent < 1_000; sent += 1) yield chunk
     }
     const upload = await open(new ManualWorld(), endless())
-    await upload.toContext().file.stream[Symbol.asyncIterator]().next()
+    await upload.toContext().file?.stream[Symbol.asyncIterator]().next()
     for (let count = 0; count < 50; count += 1) await settle()
     assert.ok(sent < 20, `${sent} chunks were read`)
   })

@@ -90,6 +90,7 @@ export interface KeyedCallOptions extends CallOptions {
 interface Operation {
   readonly method: string
   readonly path: string
+  readonly isCommand: boolean
   readonly isRepeatable: boolean
   readonly isKeyed: boolean
   /** The header for each input field that is sent as one. */
@@ -140,6 +141,8 @@ async function invoke<Output, Refusal>(
   }
   // An earlier attempt may have taken effect even if the last one was rejected.
   if (last.kind === 'failed' && mayHaveActed) last = { ...last, kind: 'unknown' }
+  // The receipts of such a command are lost, so a placeholder for every reader stands for them.
+  if (last.kind === 'unknown' && operation.isCommand) updateReceipts(client, Date.now().toString(16).padStart(12, '0').padEnd(40, '0'))
   // The service implements the same contract, so the response is not validated again.
   return last as Outcome<Output, Refusal>
 }
@@ -172,7 +175,7 @@ async function attempt(
     const sent = readPositions(client)
     if (sent.size > 0) headers.set(POSITION, formatPositions(sent, false))
     const receipts = readReceipts(client)
-    if (receipts.length > 0) headers.set(RECEIPTS, receipts.join(','))
+    if (receipts !== undefined) headers.set(RECEIPTS, receipts.join(',') || 'none')
     stage = 'sent'
     const send = client.fetch ?? ((url, init) => fetch(url, init))
     const response = await send(baseUrl(client.origin) + path, {
@@ -278,12 +281,16 @@ function isLater(one: string, other: string): boolean {
 const RECEIPTS = 'holdfast-receipts'
 const isReceipt = (text: string): boolean => /^[0-9a-f]{40}$/.test(text)
 
+/** A client whose store has lost a receipt sends none, so that its reads are marked as stale. */
+const brokenStores = new WeakSet<PositionStore>()
+
 /** Receipts name the events of this client's commands that a read model may not have applied yet. */
-function readReceipts(client: ClientOptions): string[] {
+function readReceipts(client: ClientOptions): string[] | undefined {
   try {
-    return (positionStoreOf(client).getItem(RECEIPTS) ?? '').split(',').filter(isReceipt)
+    const store = positionStoreOf(client)
+    return brokenStores.has(store) ? undefined : (store.getItem(RECEIPTS) ?? '').split(',').filter(isReceipt)
   } catch {
-    return []
+    return undefined
   }
 }
 
@@ -291,7 +298,7 @@ function readReceipts(client: ClientOptions): string[] {
 function updateReceipts(client: ClientOptions, header: string | null): void {
   if (header === null) return
   const changes = header.split(',')
-  const remaining = readReceipts(client).filter((each) => !changes.includes('-' + each))
+  const remaining = (readReceipts(client) ?? []).filter((each) => !changes.includes('-' + each))
   const all = Array.from(new Set(remaining.concat(changes.filter(isReceipt))))
   all.sort()
   const toPlaceholder = (each: string): string => each.slice(0, 12).padEnd(32, '0') + each.slice(32)
@@ -301,7 +308,7 @@ function updateReceipts(client: ClientOptions, header: string | null): void {
   try {
     positionStoreOf(client).setItem(RECEIPTS, Array.from(placeholders.values()).concat(kept).join(','))
   } catch {
-    // A full or disabled store must not hide the outcome of the call.
+    brokenStores.add(positionStoreOf(client))
   }
 }
 

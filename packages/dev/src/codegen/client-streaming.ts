@@ -51,7 +51,8 @@ async function* listen<Event, Refusal>(
     if (outcome.kind !== 'ok') yield { kind: 'reconnecting', failure: outcome.failure }
     else {
       for await (const lines of readBlocks(outcome.value)) {
-        const [type, id, data] = ['event: ', 'id: ', 'data: '].map((name) => lines.find((line) => line.startsWith(name))?.slice(name.length))
+        const [type, id, data, receipts] = ['event: ', 'id: ', 'data: ', ': receipts '].map((name) => lines.find((line) => line.startsWith(name))?.slice(name.length))
+        updateReceipts(client, receipts ?? null)
         if (type === 'end') {
           const { status } = JSON.parse(data ?? '{}')
           if (status !== undefined) yield { kind: 'end', status }

@@ -15,6 +15,7 @@
  */
 import {
   bodyStyleOf,
+  isRawRoute,
   type Contract,
   type Schema,
   schemeName,
@@ -40,7 +41,7 @@ export function generateClient(contract: Contract, system?: System): string {
   const { authenticators = [] } = system?.services.find((each) => each.name === name) ?? {}
   const publicOperations = Object.values(operations).filter(
     (each): each is CallableOperation =>
-      each.kind !== 'event' && each.http !== undefined && each.http.webhook === undefined,
+      each.kind !== 'event' && each.http !== undefined && !each.http.webhook && !isRawRoute(each),
   )
   const title = capitalize(name)
   return [
@@ -155,6 +156,7 @@ function renderMethod(operation: CallableOperation): readonly string[] {
   const fields = [
     `method: '${method.toUpperCase()}'`,
     `path: ${JSON.stringify(path)}`,
+    `isCommand: ${operation.kind === 'command'}`,
     `isRepeatable: ${isRepeatable}`,
     `isKeyed: ${isKeyed}`,
     ...(headers === undefined ? [] : [`headers: ${JSON.stringify(headers)}`]),

@@ -10,7 +10,7 @@ const RECEIPTS = {
   name: 'holdfast-receipts',
   in: 'header',
   description:
-    'Lets a client without cookies see its own writes. Collect the comma-separated entries of this header from all responses, remove those that return with a minus sign, and send the rest. If a write is not yet visible, the response has the header `holdfast-degraded`.',
+    'Lets a client see its own writes. Collect the comma-separated entries of this header from all responses, remove those that return with a minus sign, and send the rest, or `none`. Without this header, or if a write is not yet visible, the response has the header `holdfast-degraded`.',
   schema,
 }
 

@@ -16,7 +16,7 @@ export const UPLOAD_FAILURES: Readonly<Record<number, string>> = {
 
 /** Returns the Request Body Object of an upload. `fields` is the schema of the input's other fields. */
 export function describeUpload(
-  { maxBytes, maxFiles = 1, contentTypes = ['*/*'] }: UploadOptions,
+  { maxBytes, maxFiles = 1, contentTypes = ['*/*'], optional = false }: UploadOptions,
   fields: JsonObject,
 ): JsonObject {
   const file =
@@ -25,12 +25,12 @@ export function describeUpload(
     ...fields,
     type: 'object',
     properties: { ...(isObject(fields['properties']) && fields['properties']), file },
-    required: [...asArray(fields['required']), 'file'],
+    required: [...asArray(fields['required']), ...(optional ? [] : ['file'])],
   }
   const form = { schema, encoding: { file: { contentType: contentTypes.join(', ') } } }
   return {
     required: true,
-    description: `A file can have ${maxBytes} bytes, and must follow the other fields. One file can also be the whole body, with the fields in the query string.`,
+    description: `A file can have ${maxBytes} bytes, and must follow the other fields.${optional ? '' : ' One file can also be the whole body, with the fields in the query string.'}`,
     content: { 'multipart/form-data': form },
   }
 }
@@ -38,7 +38,11 @@ export function describeUpload(
 /** Returns the successful responses by status. OpenAPI 3.1 has no field for the schema of an event. */
 export function describeStream(streaming: Streaming, event: JsonObject): JsonObject {
   if (streaming.kind === 'download')
-    return { 200: { description: 'Success.', content: { [streaming.contentType ?? '*/*']: {} } } }
+    return {
+      200: { description: 'Success.', content: { [streaming.contentType ?? '*/*']: {} } },
+      206: { description: 'The part that `Range` names.' },
+      304: { description: 'The cached copy is current.' },
+    }
   const description =
     'Server-sent events. Reconnect with `Last-Event-ID`. After a `reload` event, discard what you have, and for a channel load the current state. After an `end` event, stop. For a workflow, its data has the `status` of the run.'
   return {

@@ -12,6 +12,7 @@
  * @see https://spec.openapis.org/oas/v3.1.1
  */
 import {
+  isRawRoute,
   DEADLINE_MS_DEFAULT,
   DEADLINE_MS_MAX,
   isForeign,
@@ -70,7 +71,8 @@ export function generateOpenApi(system: System, options: OpenApiOptions = {}): J
     .map((each) => ({ ...each, authenticators: [], authorize: {} }))
   for (const service of [...system.services, ...foreign]) {
     for (const each of Object.values(service.contract['~contract'].operations)) {
-      if (each.kind === 'event' || (each.http === undefined && !internal)) continue
+      if (each.kind === 'event' || isRawRoute(each) || (each.http === undefined && !internal))
+        continue
       tags.add(service.name)
       const { method, path: own } = routeOf(each)
       const path = normalizePath(own)
@@ -201,7 +203,7 @@ function buildOperation(
       ...webhookParameters(operation),
       ...describeEchoedHeaders(system, operation),
       { $ref: '#/components/parameters/deadline' },
-      ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
+      ...(hasCallerKey(operation) ? [describeKey(operation)] : []),
     ],
     ...(hasBody && rest['type'] !== 'null' ? { requestBody: { required: true, content } } : {}),
     ...(operation.http?.upload && { requestBody: describeUpload(operation.http.upload, rest) }),
@@ -382,6 +384,11 @@ const replayedHeader = {
 
 function problem(schema: JsonObject): JsonObject {
   return { 'application/problem+json': { schema } }
+}
+
+function describeKey(operation: CallableOperation): JsonObject {
+  const isOptional = operation.kind === 'command' && operation.isKeyOptional === true
+  return isOptional ? { ...key, required: false } : { $ref: '#/components/parameters/key' }
 }
 
 function hasCallerKey(operation: CallableOperation): boolean {

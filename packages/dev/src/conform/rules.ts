@@ -72,7 +72,7 @@ export function rulesFor(target: Target, operation: Operation): Readonly<Record<
       'concurrent-key': concurrent,
       'reused-key': reusedKey,
     }),
-    ...(key === 'from-caller' && { 'missing-key': missingKey }),
+    ...(key === 'from-caller' && !('isKeyOptional' in operation) && { 'missing-key': missingKey }),
     ...(canUndo && {
       compensation,
       'overtaking-compensation': overtakingCompensation,

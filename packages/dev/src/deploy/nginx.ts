@@ -11,6 +11,7 @@ const PROXY_DIRECTIVES = [
   'proxy_set_header Connection "";',
   'proxy_set_header Host $http_host;',
   'proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;',
+  'proxy_set_header X-Forwarded-Proto $scheme;',
 ]
 
 /** Returns a file to include in a `server` block. @throws HF_USAGE (effect none) */

@@ -5,7 +5,7 @@
  * choose. The gateway considers only routes with the request's method, so a path also lists the methods
  * of more general routes, and the overlap of two routes is a path of its own.
  */
-import { HoldfastError, type System } from 'holdfast/internal'
+import { HoldfastError, isPrefixRoute, methodsOf, type System } from 'holdfast/internal'
 import type { CallableOperation } from '../codegen/index.ts'
 
 /** One path and the operations that serve it. */
@@ -63,9 +63,14 @@ function toProxyPath(shape: string, routes: readonly Route[]): ProxyPath {
   const service = operations[0]?.contract ?? ''
   const others = [...byMethod].filter(([, { contract }]) => contract !== service)
   const pattern = shape.replaceAll(/[.*+()]/g, '[$&]').replaceAll('/:', '/[^/]+')
+  const isPrefix = operations.some(({ http }) => isPrefixRoute(http?.route ?? ''))
   return {
     shape,
-    pattern: shape.includes('/:') ? pattern : undefined,
+    pattern: isPrefix
+      ? pattern.replace(/\[\*]$/, '.*')
+      : shape.includes('/:')
+        ? pattern
+        : undefined,
     operations,
     service,
     exceptions: new Map(others.map(([method, { contract }]) => [method, contract])),
@@ -77,7 +82,7 @@ function listRoutes({ services, http }: System): readonly Route[] {
     .flatMap(({ contract }) => Object.values(contract['~contract'].operations))
     .flatMap((operation) => {
       if (operation.kind === 'event' || operation.http === undefined) return []
-      const [method = '', path = ''] = operation.http.route.split(' ')
+      const [, path = ''] = operation.http.route.split(' ')
       const shape = http.basePath + path.replaceAll(/\/:[^/]+/g, '/:')
       if (!/^[\w/.~:@!&=,*+()-]+$/.test(shape)) {
         throw new HoldfastError('HF_USAGE', {
@@ -85,7 +90,7 @@ function listRoutes({ services, http }: System): readonly Route[] {
           fix: 'Use only ASCII letters, digits and -._~:@!&=,*+() in its segments.',
         })
       }
-      const methods = method === 'GET' && operation.kind === 'query' ? ['GET', 'HEAD'] : [method]
+      const methods = methodsOf(operation.http.route, operation.kind === 'query')
       return methods.map((each) => ({ method: each, shape, operation }))
     })
 }

@@ -13,6 +13,7 @@ import {
   type LeaderEffect,
   leaderOperation,
   type Projection,
+  type PublicCalls,
   projectionOperation,
   type Workflow,
   type Schedule,
@@ -76,7 +77,10 @@ export interface FollowerNode extends BackgroundNode {
   readonly events: readonly string[]
 }
 
-/** The jobs, workflows, schedules, leaders, projections and followers of a system. */
+/** A `safeFetch` dependency, through which a service calls the URLs of its users. */
+export interface PublicCallNode extends BackgroundNode, PublicCalls {}
+
+/** The jobs, workflows, schedules, leaders, projections, followers and public calls of a system. */
 export interface BackgroundWork {
   readonly jobs: readonly JobNode[]
   readonly workflows: readonly WorkflowNode[]
@@ -84,6 +88,7 @@ export interface BackgroundWork {
   readonly leaders: readonly LeaderNode[]
   readonly projections: readonly ProjectionNode[]
   readonly followers: readonly FollowerNode[]
+  readonly publicCalls: readonly PublicCallNode[]
 }
 
 /** A job, workflow, schedule, leader or follower that uses a call edge. */
@@ -96,6 +101,11 @@ export interface BackgroundCaller {
 export function buildBackgroundWork(services: readonly Service[]): BackgroundWork {
   return {
     jobs: services.flatMap(buildJobs),
+    publicCalls: services.flatMap(({ name: service, dependencies }) =>
+      dependencies.flatMap(({ name, '~publicCalls': limits }) =>
+        limits ? { id: `${service}>${name}`, service, name, ...limits } : [],
+      ),
+    ),
     workflows: services.flatMap((owner) =>
       owner.workflows.map(({ job, timeoutMs, events }) =>
         Object.assign(buildQueue(owner, job), { timeoutMs, events: Object.keys(events) }),

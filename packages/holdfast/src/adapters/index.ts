@@ -45,6 +45,7 @@ export {
   type MutualTlsOptions,
 } from './tls/tls-network.ts'
 export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
+export { safeFetch, type SafeFetchOptions } from './http/safe-fetch.ts'
 export { wrap } from './wrap/wrap.ts'
 export { generateNatsPermissions } from './nats/permissions.ts'
 export { generateRedisPermissions } from './redis/permissions.ts'

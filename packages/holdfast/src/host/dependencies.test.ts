@@ -17,6 +17,7 @@ import {
   system,
 } from '../model/index.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
+import { BorrowedPool } from './borrowed-pool.ts'
 import {
   checkConfigurations,
   checkOverrides,
@@ -30,9 +31,14 @@ function declare(dependencies: readonly Dependency[], name = 'shop'): Service {
   return service(contract(name, {}), db, { dependencies, handlers: {} })
 }
 
+const pool = new BorrowedPool(() => Promise.reject(new Error('no database')))
+
 function create(dependencies: readonly Dependency[], sources: DependencySources = {}) {
   const world = new ManualWorld()
-  return { world, running: new ServiceDependencies(declare(dependencies), world.timers, sources) }
+  return {
+    world,
+    running: new ServiceDependencies(declare(dependencies), world.timers, sources, pool),
+  }
 }
 
 const listing = (...lists: (readonly Dependency[])[]) =>

@@ -17,6 +17,7 @@ import {
   type Environment,
   invalidConfiguration,
   type Override,
+  type PgPool,
   type Service,
   type System,
   type Use,
@@ -53,10 +54,12 @@ export class ServiceDependencies {
   readonly #service: Service
   readonly #timers: Timers
   readonly #sources: DependencySources
+  readonly #pool: PgPool
   readonly #instances = new Map<Dependency, Instance>()
   #opening: Promise<void> | undefined
 
-  constructor(service: Service, timers: Timers, sources: DependencySources) {
+  constructor(service: Service, timers: Timers, sources: DependencySources, pool: PgPool) {
+    this.#pool = pool
     this.#service = service
     this.#timers = timers
     this.#sources = sources
@@ -102,7 +105,12 @@ export class ServiceDependencies {
     running: ServiceContext | undefined,
   ): Promise<Instance> {
     const service = this.#service.name
-    const context = { env: this.#sources.environment ?? {}, use: this.use, service }
+    const context = {
+      env: this.#sources.environment ?? {},
+      use: this.use,
+      service,
+      pool: this.#pool,
+    }
     if (running !== undefined) creators.set(context, running)
     const creating = (async () => ({ value: await source.create(context), source }))()
     try {

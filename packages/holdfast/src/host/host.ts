@@ -18,6 +18,8 @@ import { createBroker, httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
+import { invalidDeclaration } from '../model/index.ts'
+import { BorrowedPool } from './borrowed-pool.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
 import type { Use } from '../model/index.ts'
@@ -123,7 +125,15 @@ function openDatabases(
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions, parts: HostParts): ServiceHost {
   const { service, system, world, migrations } = options
-  const dependencies = new ServiceDependencies(service, world.timers, options)
+  let preparing: Promise<MigrateResult> | undefined
+  const prepare = (): Promise<MigrateResult> => (preparing ??= databases.prepare())
+  const pool = new BorrowedPool(async () => {
+    if (service.db.sharding !== undefined)
+      throw invalidDeclaration(`service '${service.name}'`, 'a sharded database has no `pool`')
+    await prepare()
+    return databases.first.context.database
+  })
+  const dependencies = new ServiceDependencies(service, world.timers, options, pool)
   const shutdown: { deadline?: Deadline } = {}
   const beginShutdown = (): void => {
     shutdown.deadline ??= Deadline.in(
@@ -131,7 +141,11 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       options.shutdownGraceMs ?? SHUTDOWN_GRACE_MS.fallback,
     )
   }
-  const databases = openDatabases(options, { ...parts, shutdown }, dependencies.use)
+  const databases: ServiceDatabases = openDatabases(
+    options,
+    { ...parts, shutdown },
+    dependencies.use,
+  )
   const serviceContext = databases.first.context
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
@@ -181,7 +195,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
       rpcServer.verify()
-      const migrated = await databases.prepare()
+      const migrated = await prepare()
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
       if (options.service.uses.length > 0) await world.network.prepare?.()

@@ -91,6 +91,8 @@ export interface Command<
   readonly refuses: R
   readonly keyed: Keyed
   readonly idempotencyKey: IdempotencyKeySource<never> | undefined
+  /** Present if a public client may omit its key. */
+  readonly isKeyOptional?: true
   /** Which requests share a derived key. @defaultValue 'principal' */
   readonly idempotencyScope?: IdempotencyScope
   /**
@@ -225,10 +227,13 @@ type Resolved<Ops, Op> =
 type Routed<Route> = [Route] extends [never] ? unknown : { readonly http: object }
 
 /** Infers `Route` if the options declare a public route. */
-interface RouteOption<Route> {
+interface RouteOption<Route, Optional> {
   /** Makes the operation public. Without a route, only other services can call it. */
-  readonly http?: { readonly route: Route }
+  readonly http?: { readonly route: Route; readonly upload?: { readonly optional?: Optional } }
 }
+
+/** Records in a command's type that its handler may receive no file. */
+type FileOptional<Optional> = true extends Optional ? { readonly '~optionalFile': true } : unknown
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
   /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
@@ -255,9 +260,10 @@ interface IdempotencyOptions<I extends Schema> {
   /**
    * Identifies repeats of the same request. While the key is retained, requests with the same key
    * take effect once and receive the same response. Pass a function of the input, or
-   * `'from-caller'` to use the caller's `Idempotency-Key` header.
+   * `'from-caller'` to use the caller's `Idempotency-Key` header. `'optional'` is the same, but a
+   * request without the header runs every time instead of being rejected. Calls and generated clients always send one.
    */
-  readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>>
+  readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>> | 'optional'
   /**
    * Which requests share a key that is derived from the input, if the contract declares a
    * principal. With `'principal'`, each user has separate keys, and so does work without a user.
@@ -304,20 +310,22 @@ export function command<
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
   Route extends string = never,
+  Optional extends boolean = false,
 >(
-  options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route>,
-): Command<I, O, R, true, undefined> & Routed<Route>
+  options: CommandOptions<I, O, R> & IdempotencyOptions<I> & RouteOption<Route, Optional>,
+): Command<I, O, R, true, undefined> & Routed<Route> & FileOptional<Optional>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
   Route extends string = never,
+  Optional extends boolean = false,
 >(
-  options: CommandOptions<I, O, R> & RouteOption<Route>,
-): Command<I, O, R, false, undefined> & Routed<Route>
+  options: CommandOptions<I, O, R> & RouteOption<Route, Optional>,
+): Command<I, O, R, false, undefined> & Routed<Route> & FileOptional<Optional>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
-    readonly idempotencyKey?: IdempotencyKeySource<never>
+    readonly idempotencyKey?: IdempotencyKeySource<never> | 'optional'
     readonly idempotencyScope?: IdempotencyScope
     readonly retention?: Duration
   },
@@ -333,14 +341,18 @@ export function command(
   ])
   assertKnownOptions('command: http', options.http ?? {}, HTTP_OPTIONS)
   const { retention, idempotencyScope } = options
-  checkIdempotencyScope(idempotencyScope, options.idempotencyKey)
+  const isKeyOptional = options.idempotencyKey === 'optional'
+  const idempotencyKey =
+    options.idempotencyKey === 'optional' ? 'from-caller' : options.idempotencyKey
+  checkIdempotencyScope(idempotencyScope, idempotencyKey)
   return {
     kind: 'command',
     input: options.input,
     ...unwrapOutput(options.output ?? voidSchema),
     refuses: options.refuses ?? {},
-    keyed: options.idempotencyKey !== undefined,
-    idempotencyKey: options.idempotencyKey,
+    keyed: idempotencyKey !== undefined,
+    idempotencyKey,
+    ...(isKeyOptional ? { isKeyOptional } : {}),
     ...(idempotencyScope === undefined ? {} : { idempotencyScope }),
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
     compensates: undefined,

@@ -17,6 +17,44 @@ export type Environment = Readonly<Record<string, string | undefined>>
  */
 export type Use = <T>(dependency: Dependency<T>) => T
 
+/** The result of a statement, as node-postgres returns it. */
+export interface PgResult<Row> {
+  readonly rows: Row[]
+  readonly rowCount: number
+  readonly command: 'SELECT' | 'INSERT' | 'UPDATE' | 'DELETE' | 'MERGE'
+}
+
+/** The `query` method of node-postgres, without callbacks. */
+export interface PgQuery {
+  <Row = Record<string, unknown>>(
+    query:
+      | string
+      | {
+          readonly text: string
+          readonly values?: readonly unknown[]
+          readonly rowMode?: 'array'
+          readonly types?: unknown
+        },
+    params?: readonly unknown[],
+  ): Promise<PgResult<Row>>
+  /** Kysely's type of a pool requires this form. It rejects. */
+  <Cursor extends { close(): unknown }>(cursor: Cursor): never
+}
+
+/** The part of a pool of node-postgres that libraries use. `end` does nothing. */
+export interface PgPool {
+  readonly query: PgQuery
+  readonly options: object
+  connect(): Promise<{ readonly query: PgQuery; release(): void }>
+  end(): Promise<void>
+}
+
+/** The limits of a dependency that calls the URLs of users. */
+export interface PublicCalls {
+  readonly timeoutMs: number
+  readonly maxResponseBytes: number
+}
+
 /** The context in which a dependency is created. */
 export interface DependencyContext {
   /** The environment that the service was started with. In a simulation, that of the scenario. */
@@ -25,6 +63,12 @@ export interface DependencyContext {
   readonly use: Use
   /** The name of the service that is starting. */
   readonly service: string
+  /**
+   * The service's database, for a library that takes a pool of node-postgres. The first statement waits for the
+   * migrations. A transaction can last 30 seconds, is not confined to a tenant, and is separate from a handler's.
+   * A statement that changes the session fails with HF_DB_OUTSIDE_TRANSACTION. A sharded service has no pool.
+   */
+  readonly pool: PgPool
 }
 
 /** A declared dependency whose instances have the type `T`. */
@@ -32,6 +76,8 @@ export interface Dependency<T = unknown> {
   readonly name: string
   readonly create: (context: DependencyContext) => T | Promise<T>
   readonly close: ((instance: never) => unknown) | undefined
+  /** Only the result of `safeFetch` has it. */
+  readonly '~publicCalls'?: PublicCalls
   /** Only a configuration has it. Describes what is wrong with the environment, if anything. */
   readonly '~check'?: (env: Environment) => Promise<string | undefined>
 }

@@ -32,6 +32,7 @@ import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 import type { StreamFeed, StreamReader, StreamWriter } from './event-sourcing/stream-client.ts'
 import type {
+  ByteRange,
   Download,
   EventSelection,
   Push,
@@ -39,7 +40,7 @@ import type {
   StreamedOutput,
   WorkflowWatch,
 } from './streaming/streamed-output.ts'
-import type { UploadContext } from './streaming/upload.ts'
+import type { UploadContext, UploadedFile } from './streaming/upload.ts'
 
 /**
  * A declared business error, created by `refuse`. When a handler returns one, its changes are
@@ -283,7 +284,7 @@ export type ResultOf<Op, Output = Sendable<HandlerOutput<Op>>> =
 
 /** What the handler of a query returns on success. */
 export type QueryOutput<Op, Tx> = Op extends { readonly output: StreamedOutput<'download'> }
-  ? Download<BasePrepareContext<Tx>>
+  ? Download<BasePrepareContext<Tx> & { readonly range: ByteRange | undefined }>
   : Op extends { readonly output: StreamedOutput<'events'> }
     ? EventSelection<PushedEvent<Op>>
     : Sendable<HandlerOutput<Op>>
@@ -293,26 +294,34 @@ export type CommandOutput<Op> = Op extends { readonly output: StreamedOutput<'ev
   ? WorkflowWatch<PushedEvent<Op>>
   : Sendable<HandlerOutput<Op>>
 
+type OptionalFile<Op> = Op extends { readonly '~optionalFile': true }
+  ? { readonly file: UploadedFile | undefined }
+  : unknown
+
 /** The type of the handler for an operation. */
 export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
-  readonly compensates: infer Name extends keyof C
+  readonly streaming: { readonly kind: 'raw' }
 }
-  ? HandlerDefinition<
-      CompensationPrepareContext<C[Name], Tx> & PrincipalContext<C>,
-      CompensationContext<C, C[Name], Tx>,
-      void
-    >
-  : Op extends { readonly kind: 'command' }
+  ? (
+      context: BasePrepareContext<Tx> & PrincipalContext<C> & { readonly request: Request },
+    ) => Promise<Response> | Response
+  : Op extends { readonly compensates: infer Name extends keyof C }
     ? HandlerDefinition<
-        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
-        CommandContext<C, Op, Tx>,
-        ResultOf<Op, CommandOutput<Op>>
+        CompensationPrepareContext<C[Name], Tx> & PrincipalContext<C>,
+        CompensationContext<C, C[Name], Tx>,
+        void
       >
-    : HandlerDefinition<
-        PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
-        QueryContext<Op, Tx> & PrincipalContext<C>,
-        ResultOf<Op, QueryOutput<Op, Tx>>
-      >
+    : Op extends { readonly kind: 'command' }
+      ? HandlerDefinition<
+          PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C> & OptionalFile<Op>,
+          CommandContext<C, Op, Tx>,
+          ResultOf<Op, CommandOutput<Op>>
+        >
+      : HandlerDefinition<
+          PrepareContext<HandlerInput<Op>, Tx> & PrincipalContext<C>,
+          QueryContext<Op, Tx> & PrincipalContext<C>,
+          ResultOf<Op, QueryOutput<Op, Tx>>
+        >
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {
@@ -343,7 +352,7 @@ export function withPrepare<PrepareCtx extends BasePrepareContext, Prepared, Con
  * store every file under a new name.
  */
 export function withUpload<PrepareCtx extends BasePrepareContext, Prepared, Context, Result>(
-  prepare: (context: PrepareCtx & UploadContext) => Promise<Prepared>,
+  prepare: (context: PrepareCtx & Omit<UploadContext, keyof PrepareCtx>) => Promise<Prepared>,
   run: (context: Context & { readonly prepared: Prepared }) => Promise<Result> | Result,
 ): Handler<PrepareCtx, Context, Result> {
   // `service` checks that the command is an upload, whose context has the files.

@@ -128,6 +128,8 @@ const ROUTE = /^(GET|POST|PUT|PATCH|DELETE) \/\S*$/
 interface RoutedOperation {
   readonly kind: 'command' | 'query'
   readonly keyed?: boolean
+  readonly isKeyOptional?: true
+  readonly streaming?: { readonly kind: string }
   readonly http: (RouteOptions & ServedRoute) | undefined
 }
 
@@ -138,8 +140,9 @@ interface ServedRoute extends ExternalRouteOptions {
 }
 
 /** Lists what is wrong with the route of an operation that a Holdfast service implements. */
-export function findRouteProblems({ kind, keyed = false, http }: RoutedOperation): string[] {
-  if (http === undefined) return []
+export function findRouteProblems(operation: RoutedOperation): string[] {
+  const { kind, keyed = false, isKeyOptional = false, streaming, http } = operation
+  if (http === undefined || streaming?.kind === 'raw') return []
   const { route, status = 200, form = false, webhook } = http
   const problems = [...findBindingProblems(http), ...findErrorStatusProblems(http)]
   for (const option of EXTERNAL_ROUTE_OPTIONS)
@@ -153,7 +156,7 @@ export function findRouteProblems({ kind, keyed = false, http }: RoutedOperation
   if ((form || webhook !== undefined) && route.startsWith('GET '))
     problems.push('http.form and http.webhook need a method that has a body, such as POST')
   if (webhook !== undefined)
-    problems.push(...findWebhookProblems(webhook, kind === 'command' && keyed))
+    problems.push(...findWebhookProblems(webhook, kind === 'command' && keyed && !isKeyOptional))
   return problems
 }
 

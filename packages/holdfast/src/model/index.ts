@@ -70,6 +70,10 @@ export {
   dependency,
   type Dependency,
   type DependencyContext,
+  type PgPool,
+  type PgQuery,
+  type PgResult,
+  type PublicCalls,
   type DependencyOptions,
   type Environment,
   override,
@@ -156,7 +160,7 @@ export type {
   ResolvedPolicy,
 } from './policy.ts'
 export { firstAttemptLimitMs } from './policy.ts'
-export { matchRoute, routeShape } from './route.ts'
+export { isPrefixRoute, matchRoute, methodsOf, routeShape } from './route.ts'
 export {
   schedule,
   type Schedule,
@@ -381,6 +385,7 @@ export {
   type Channel,
   type Chunks,
   type Download,
+  type ByteRange,
   download,
   type DownloadOptions,
   type EventSelection,
@@ -394,7 +399,8 @@ export {
   type WorkflowWatch,
   type Streaming,
 } from './streaming/streamed-output.ts'
-export { bodyStyleOf, isStreamed } from './streaming/streamed-routes.ts'
+export { type RawRoute, rawRoute } from './streaming/raw-route.ts'
+export { bodyStyleOf, isRawRoute, isStreamed } from './streaming/streamed-routes.ts'
 export {
   uploadBodyBytesMax,
   type UploadContext,

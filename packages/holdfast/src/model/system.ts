@@ -19,6 +19,7 @@ import { SERVER_ROUTE_OPTIONS } from './http-route.ts'
 import { DEADLINE_MS_MAX } from './limits.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import { findCachedReadModels } from './read-models.ts'
+import { findRawRouteOverlaps } from './route.ts'
 import type { Service } from './service.ts'
 import { findTopicProblems, listPublications } from './topic.ts'
 
@@ -116,6 +117,7 @@ export function system(
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
     ...findSharedSchemas(services),
+    ...findRawRouteOverlaps(services.flatMap(listRoutes)),
     ...members.flatMap((each) => findProblems(each, reachable)),
     ...services.flatMap(findTopicProblems),
     ...findClientProblems(clients, reachable),
@@ -164,6 +166,12 @@ function findDuplicateNames(all: readonly { readonly name: string }[]): string[]
   return names
     .filter((each, index) => names.indexOf(each) !== index)
     .map((each) => `two services are named '${each}'`)
+}
+
+function listRoutes({ contract }: Service): string[] {
+  return Object.values(contract['~contract'].operations).flatMap((each) =>
+    each.kind === 'event' ? [] : (each.http?.route ?? []),
+  )
 }
 
 function findSharedSchemas(services: readonly Service[]): string[] {

@@ -88,6 +88,8 @@ export interface OperationContext {
   readonly workflowScope?: WorkflowScope
   /** Marks the response as degraded, because it may lack changes that are up to `ageMs` old. */
   readonly onStaleRead?: (ageMs: number) => void
+  /** Gives the caller the receipts of a job or a run that the operation has read. */
+  readonly onReceipts?: (receipts: readonly string[]) => void
 }
 
 const storage = new AsyncLocalStorage<OperationContext>()

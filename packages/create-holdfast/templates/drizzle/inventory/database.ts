@@ -1,5 +1,5 @@
 import { and, eq, gte, sql } from 'drizzle-orm'
-import type { PgRemoteDatabase as Tx } from 'drizzle-orm/pg-proxy'
+import type { NodePgDatabase as Tx } from 'drizzle-orm/node-postgres'
 import { drizzle } from 'holdfast/drizzle'
 import { products } from './schema.ts'
 

@@ -1,5 +1,5 @@
 import { eq } from 'drizzle-orm'
-import type { PgRemoteDatabase as Tx } from 'drizzle-orm/pg-proxy'
+import type { NodePgDatabase as Tx } from 'drizzle-orm/node-postgres'
 import { drizzle } from 'holdfast/drizzle'
 import type { Order, Status } from './contract.ts'
 import { orders } from './schema.ts'

@@ -19,6 +19,8 @@ export function describeRouteOptionChanges(
       ([subject, value]) => `${subject} changed from ${value} to ${after.get(subject) ?? 'none'}`,
     )
   changed.push(...describeBodyChanges(previous, current))
+  if ('isKeyOptional' in previous && !('isKeyOptional' in current))
+    changed.push('the idempotency key is no longer optional')
   const dropsForms = previous.http.form === true && current.http.form !== true
   return dropsForms ? [...changed, 'the route no longer accepts forms'] : changed
 }
@@ -28,6 +30,7 @@ function describeBodyChanges(previous: CallOperation, current: CallOperation): r
   if (was !== is) return [`the route changed from ${was} to ${is}`]
   const [before, after] = [previous.http?.upload, current.http?.upload]
   if (before === undefined || after === undefined) return []
+  if (before.optional === true && after.optional !== true) return ['the file is no longer optional']
   const isAccepted = (type: string): boolean =>
     after.contentTypes?.some((each) => each === type || each === type.replace(/\/.*/, '/*')) ?? true
   const isNarrower =

@@ -15,6 +15,7 @@ export function backgroundJson({
   leaders,
   projections,
   followers,
+  publicCalls,
 }: BackgroundWork): JsonFields {
   return {
     workflows: workflows.map(queueJson),
@@ -22,6 +23,7 @@ export function backgroundJson({
     leaders: leaders.map((each) => ({ ...each })),
     ...(jobs.length === 0 ? {} : { jobs: jobs.map(queueJson) }),
     ...(projections.length === 0 ? {} : { projections: projections.map((each) => ({ ...each })) }),
+    ...(publicCalls.length === 0 ? {} : { publicCalls: publicCalls.map((each) => ({ ...each })) }),
     ...(followers.length === 0 ? {} : { followers: followers.map((each) => ({ ...each })) }),
   }
 }

@@ -3,6 +3,7 @@
  */
 import { formatDuration, type LeaderEffect, plural } from 'holdfast/internal'
 import type {
+  PublicCallNode,
   BackgroundCaller,
   FollowerNode,
   JobNode,
@@ -113,4 +114,9 @@ export function formatFollower({ history, events }: FollowerNode): string {
 /** Describes a version of a projection: `async: account → balance_v1`. */
 export function formatProjection({ mode, streams, tables }: ProjectionNode): string {
   return `${mode}: ${streams.join(', ')} → ${tables.join(', ')}`
+}
+
+/** Describes the limits of the calls to users' URLs. */
+export function formatPublicCalls({ timeoutMs, maxResponseBytes }: PublicCallNode): string {
+  return `public addresses · ${formatDuration(timeoutMs)} · ${Math.ceil(maxResponseBytes / 1_024)} KiB`
 }

@@ -12,6 +12,7 @@ import {
   formatFollower,
   formatProjection,
   formatProtection,
+  formatPublicCalls,
 } from './background-label.ts'
 
 /** Returns the lines that attach the background work to the services of a flowchart. */
@@ -22,6 +23,7 @@ export function backgroundLines({
   leaders,
   projections,
   followers,
+  publicCalls,
 }: BackgroundWork): readonly string[] {
   return [
     ...workflows.map((each, index) => {
@@ -47,6 +49,9 @@ export function backgroundLines({
     ...followers.map((each, index) => {
       const text = label([`follower ${each.name}`, formatFollower(each)])
       return `f_${index}[(${text})] --- s_${each.service}`
+    }),
+    ...publicCalls.map((each, index) => {
+      return `s_${each.service} --> u_${index}([${label([each.name, formatPublicCalls(each)])}])`
     }),
   ].map(indent)
 }

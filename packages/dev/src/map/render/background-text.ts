@@ -6,6 +6,7 @@ import type {
   JobNode,
   LeaderNode,
   ProjectionNode,
+  PublicCallNode,
   WorkflowNode,
   ScheduleNode,
 } from '../background.ts'
@@ -19,6 +20,7 @@ import {
   formatFollower,
   formatProjection,
   formatProtection,
+  formatPublicCalls,
 } from './background-label.ts'
 import { type Paint, type Row, table } from './text-table.ts'
 
@@ -51,6 +53,11 @@ export function renderProjections(all: readonly ProjectionNode[]): readonly stri
 /** Renders one line for each follower. */
 export function renderFollowers(all: readonly FollowerNode[]): readonly string[] {
   return table(all.map((each) => [{ text: each.id }, { text: formatFollower(each) }]))
+}
+
+/** Renders one line for each `safeFetch`. */
+export function renderPublicCalls(all: readonly PublicCallNode[]): readonly string[] {
+  return table(all.map((each) => [{ text: each.id }, { text: formatPublicCalls(each) }]))
 }
 
 /** Renders a leader as a heading and one line for each effect. */

@@ -5,8 +5,14 @@
  * shown both by its line style and by its label, so the diagram does not depend on color.
  */
 import { HoldfastError, formatDuration, plural, formatPercent } from 'holdfast/internal'
-import { effectName, formatCallers, formatCron, formatProtection } from './background-label.ts'
-import type { LeaderNode } from '../background.ts'
+import {
+  effectName,
+  formatCallers,
+  formatCron,
+  formatProtection,
+  formatPublicCalls,
+} from './background-label.ts'
+import type { LeaderNode, PublicCallNode } from '../background.ts'
 import { countCompleted, formatBrokerLabel } from './edge-label.ts'
 import { stalenessLabels } from './staleness-label.ts'
 import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared-edges.ts'
@@ -61,6 +67,7 @@ export function buildDiagram(map: SystemMap): Diagram {
     ...buildCallEdges(map),
     ...buildEventEdges(map),
     ...map.graph.clients.flatMap(buildClientEdges),
+    ...map.graph.publicCalls.map(buildPublicEdge),
     ...undeclared.map(buildUndeclaredEdge),
   ]
   const unknownNodes = findUnknownNodes(map, edges)
@@ -70,6 +77,7 @@ export function buildDiagram(map: SystemMap): Diagram {
       buildServiceNode(each, map, entryPoints.get(each.name) ?? []),
     ),
     ...map.graph.clients.filter(({ language }) => language === undefined).map(buildClientNode),
+    ...(map.graph.publicCalls.length > 0 ? [INTERNET] : []),
     ...unknownNodes,
   ]
   return { nodes, edges: edges.filter(({ source, target }) => source !== target) }
@@ -154,6 +162,18 @@ function leaderLines(leader: LeaderNode): TextLine[] {
     tone: each.protection === 'unprotected' ? 'status' : 'declared',
   }))
   return [name(`leader ${leader.name}`), ...effects]
+}
+
+/** No service can have this name. */
+const INTERNET: DiagramNode = {
+  name: 'the internet',
+  kind: 'external',
+  lines: [declaredLine("users' URLs")],
+}
+
+function buildPublicEdge(call: PublicCallNode): DiagramEdge {
+  const lines = [name(call.name), declaredLine(formatPublicCalls(call))]
+  return { kind: 'call', source: call.service, target: INTERNET.name, status: 'declared', lines }
 }
 
 function buildClientNode({ name: title }: ClientNode): DiagramNode {
@@ -269,7 +289,7 @@ function buildUndeclaredEdge({ kind, source, target, operation }: UndeclaredEdge
 
 /** Returns a node for each caller or callee that is not part of the system. */
 function findUnknownNodes({ graph }: SystemMap, edges: readonly DiagramEdge[]): DiagramNode[] {
-  const known = new Set([...graph.services, ...graph.clients].map((each) => each.name))
+  const known = new Set([...graph.services, ...graph.clients, INTERNET].map((each) => each.name))
   const named = new Set(edges.flatMap(({ source, target }) => [source, target]))
   return [...named]
     .filter((each) => !known.has(each))

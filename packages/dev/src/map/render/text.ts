@@ -16,6 +16,7 @@ import {
 import {
   renderFollowers,
   renderJobs,
+  renderPublicCalls,
   renderLeader,
   renderProjections,
   renderWorkflows,
@@ -47,6 +48,7 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
     ...section('events', table(eventRows(map, paint)), paint),
     ...section('workflows', renderWorkflows(workflows, paint), paint),
     ...section('jobs', renderJobs(map.graph.jobs, paint), paint),
+    ...section("calls to users' URLs", renderPublicCalls(map.graph.publicCalls), paint),
     ...section('schedules', renderSchedules(schedules, paint), paint),
     ...section(
       'leaders',

@@ -8,6 +8,7 @@
 import {
   isForeign,
   matchRoute,
+  methodsOf,
   type Operation,
   type System,
   type OutgoingRequest,
@@ -111,5 +112,5 @@ function routesOf(operation: Operation, basePath: string): readonly string[] {
 }
 
 function matchesRequest(route: string, method: string, pathname: string): boolean {
-  return route.startsWith(`${method} `) && matchRoute(route, pathname) !== undefined
+  return methodsOf(route, false).includes(method) && matchRoute(route, pathname) !== undefined
 }

@@ -2,6 +2,7 @@
  * The operations of a system's contracts that a generated workload calls.
  */
 import {
+  isRawRoute,
   edgeOperations,
   encodePrincipal,
   header,
@@ -50,7 +51,11 @@ export function listInternalOperations({ services, clients }: System): ReadonlyS
 }
 
 function listCallable({ contract }: Service): readonly CallableOperation[] {
-  return Object.values(contract['~contract'].operations).filter((each) => each.kind !== 'event')
+  const calls = Object.values(contract['~contract'].operations).filter(
+    (each) => each.kind !== 'event',
+  )
+  // A raw route has no schema from which to generate requests.
+  return calls.filter((each) => !isRawRoute(each))
 }
 
 function toEndpoint(system: System, service: Service, operation: CallableOperation): Endpoint {

@@ -4,7 +4,7 @@
  */
 import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
 import { publicRoutes } from '../../host/index.ts'
-import { assertKnownOptions } from '../../model/index.ts'
+import { assertKnownOptions, methodsOf } from '../../model/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { discardRest, NodeRequest } from '../http/mount.ts'
 import { toReadable } from '../http/streamed-bodies.ts'
@@ -77,9 +77,9 @@ export function fastifyPlugin(
         done(null)
       })
       for (const route of listRoutes(mounted)) {
-        const [method = '', url = ''] = route.split(' ')
+        const [, url = ''] = route.split(' ')
         const scope = uploads.has(route) ? unparsed : app
-        scope.route({ method, url, handler })
+        scope.route({ method: [...methodsOf(route, false)], url, handler })
       }
     })
   }

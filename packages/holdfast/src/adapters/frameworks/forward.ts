@@ -6,8 +6,8 @@
  *   W2. A webhook's signature is never checked against a body that was serialized again.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { HttpRoute, System } from '../../model/index.ts'
-import { createRouter } from '../../rpc/index.ts'
+import { isRawRoute, type System } from '../../model/index.ts'
+import { type CallableOperation, createRouter } from '../../rpc/index.ts'
 import type { IncomingRequest } from '../../base/world/index.ts'
 import { tooLargeError } from '../http/mount.ts'
 
@@ -69,7 +69,7 @@ export function withinLimit(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return bytes
 }
 
-/** Returns a function that tells whether a request is for a webhook (W2) or an upload. */
+/** Returns a function that tells whether a request is for a webhook (W2), an upload or a raw route. */
 export function rawBodyMatcher({
   services,
   http,
@@ -78,11 +78,11 @@ export function rawBodyMatcher({
   return (method, path) =>
     routers
       .map((find) => find(method, path))
-      .some((route) => route.kind === 'operation' && needsRawBody(route.operation.http))
+      .some((route) => route.kind === 'operation' && needsRawBody(route.operation))
 }
 
-function needsRawBody(http: HttpRoute | undefined): boolean {
-  return (http?.webhook ?? http?.upload) !== undefined
+function needsRawBody(operation: CallableOperation): boolean {
+  return isRawRoute(operation) || (operation.http?.webhook ?? operation.http?.upload) !== undefined
 }
 
 /** Creates the error for a body whose bytes the application's middleware has not kept. */

@@ -1,10 +1,13 @@
 /**
- * Makes the extensions in PGlite's package available to CREATE EXTENSION.
+ * Makes the extensions in PGlite's package available to CREATE EXTENSION, and those of every installed package
+ * `@electric-sql/pglite-*`, such as pgvector.
  *
  * PGlite's own `extensions` option compiles every library at startup. Here the files are only
  * copied, and PostgreSQL loads a library when a statement first needs it, as it does on a server.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { filesInArchive } from './untar.ts'
 
@@ -42,12 +45,21 @@ export function librariesFor(sql: string): readonly string[] | undefined {
 }
 
 function readBundles(): ReadonlyMap<string, Buffer> {
-  const folder = new URL('.', import.meta.resolve('@electric-sql/pglite'))
-  const archives = readdirSync(folder).filter((name) => name.endsWith('.tar.gz'))
+  const own = fileURLToPath(new URL('.', import.meta.resolve('@electric-sql/pglite')))
+  // With pnpm, the application's packages are not beside PGlite.
+  const scopes = [join(own, '../..'), resolve('node_modules/@electric-sql')]
+  const packages = scopes
+    .flatMap((scope) => list(scope, /^pglite-/))
+    .map((each) => join(each, 'dist'))
+  const archives = [own, ...packages].flatMap((folder) => list(folder, /\.tar\.gz$/))
   return new Map(
-    archives
-      .toSorted()
-      .flatMap((name) => filesInArchive(gunzipSync(readFileSync(new URL(name, folder)))))
+    [...new Set(archives.map((each) => realpathSync(each)))]
+      .flatMap((path) => filesInArchive(gunzipSync(readFileSync(path))))
       .filter(([path]) => /^(?:lib|share)\/postgresql\//.test(path)),
   )
+}
+
+function list(folder: string, pattern: RegExp): readonly string[] {
+  const names = existsSync(folder) ? readdirSync(folder).toSorted() : []
+  return names.filter((name) => pattern.test(name)).map((name) => join(folder, name))
 }

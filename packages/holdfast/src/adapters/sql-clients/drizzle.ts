@@ -4,13 +4,17 @@
  *
  * Invariants: X1 to X4 of `external-transaction.ts`, and
  *   D1. Every statement from the query builder goes to the handler's executor.
- *   D2. The builder's `transaction()` throws, because the handler already runs in a transaction.
- *   D3. Values are mapped by column position, because joined tables may have columns with the same
- *       name.
+ *   D2. The builder's `transaction()` is a savepoint, because the handler already runs in a transaction.
+ *   D3. The builder is that of node-postgres, so results and errors have the forms that its users know.
  */
-import { type SQL, sql } from 'drizzle-orm'
-import { drizzle as remote, type PgRemoteDatabase } from 'drizzle-orm/pg-proxy'
+import { type DrizzleConfig, type SQL, sql } from 'drizzle-orm'
+import {
+  drizzle as createBuilder,
+  type NodePgClient,
+  type NodePgDatabase,
+} from 'drizzle-orm/node-postgres'
 import { HoldfastError } from '../../base/errors/index.ts'
+import { NO_ROWS, type RunStatement, toPgQuery } from '../../db/index.ts'
 import {
   assertKnownOptions,
   DATABASE_OPTIONS,
@@ -23,14 +27,9 @@ import {
 import { assertDeferrable } from './deferrable.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
-/** Options for a service database whose handlers use Drizzle. */
-export interface DrizzleOptions<Schema extends Record<string, unknown>> extends DatabaseOptions {
-  /**
-   * The tables and relations. They are required for relational queries such as
-   * `tx.query.orders.findMany`.
-   */
-  readonly schema?: Schema
-}
+/** Options for a service database whose handlers use Drizzle. `schema`, `casing` and `logger` are Drizzle's own. */
+export interface DrizzleOptions<Schema extends Record<string, unknown>>
+  extends DatabaseOptions, Pick<DrizzleConfig<Schema>, 'schema' | 'casing' | 'logger'> {}
 
 /** A query of Drizzle's builder that has not been awaited. */
 export interface DrizzleQuery {
@@ -38,40 +37,71 @@ export interface DrizzleQuery {
 }
 
 /** The `tx` of a handler that uses Drizzle. */
-export type DrizzleTransaction<Schema extends Record<string, unknown>> =
-  PgRemoteDatabase<Schema> & {
-    /** Queues a query that has not been awaited. See `HandlerExecutor.defer`. */
-    defer(query: DrizzleQuery): void
-  }
+export type DrizzleTransaction<Schema extends Record<string, unknown>> = NodePgDatabase<Schema> & {
+  /** Queues a query that has not been awaited. See `HandlerExecutor.defer`. */
+  defer(query: DrizzleQuery): void
+}
 
 /** Declares a service database whose handlers use Drizzle. */
-export function drizzle<Schema extends Record<string, unknown> = Record<string, never>>({
-  schema,
-  ...options
-}: DrizzleOptions<Schema>): DatabaseDeclaration<DrizzleTransaction<Schema>> {
-  assertKnownOptions('drizzle', options, [...DATABASE_OPTIONS, 'schema'])
-  const config = schema === undefined ? {} : { schema }
+export function drizzle<Schema extends Record<string, unknown> = Record<string, never>>(
+  given: DrizzleOptions<Schema> = {},
+): DatabaseDeclaration<DrizzleTransaction<Schema>> {
+  assertKnownOptions('drizzle', given, [...DATABASE_OPTIONS, 'schema', 'casing', 'logger'])
+  const { schema, casing, logger = false, ...options } = given
+  const config = { logger, ...(schema && { schema }), ...(casing && { casing }) }
   const wrapExecutor = (executor: HandlerExecutor): DrizzleTransaction<Schema> => {
-    const builder = remote<Schema>(
-      // `all` expects array-mode rows, and `execute` expects rows keyed by column name.
-      (text, params, method) => executor.query(text, params, method === 'all' ? 'array' : 'object'),
-      config,
-    )
+    const client: object = { query: toPgQuery(withSavepoints(executor, options)) }
+    // Drizzle calls only `query` on a client that is not a pool.
+    const builder = createBuilder<Schema, NodePgClient>({
+      ...config,
+      client: client as NodePgClient,
+    })
     const defer = (query: DrizzleQuery): void => {
       assertDeferrable(query, 'toSQL', 'tx.defer(tx.delete(carts))')
       const compiled = query.toSQL()
       executor.defer(compiled.sql, compiled.params)
     }
-    return Object.assign(builder, { transaction: rejectNestedTransaction, defer })
+    return Object.assign(builder, { defer })
   }
   return { ...options, wrapExecutor }
 }
 
-async function rejectNestedTransaction(): Promise<never> {
-  throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-    detail: 'a handler already runs in a transaction and cannot begin another',
-    fix: 'Use `tx` directly. If the work must commit twice, split it into two handlers.',
-  })
+/** Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint (D2). */
+function withSavepoints(executor: SqlExecutor, { isolation }: DatabaseOptions): RunStatement {
+  let isOpen = false
+  return async (text, params, rowMode) => {
+    const [, command, mode] = /^(begin|commit|rollback)(?: (?!to )(.*))?$/.exec(text) ?? []
+    if (command === undefined || (command !== 'begin' && !isOpen))
+      return executor.query(text, params, rowMode)
+    if (command === 'begin') {
+      if (isOpen)
+        throw nestingError(
+          'another `transaction()` of this handler is still open',
+          'Await each one, and inside it use the transaction that it passes to you.',
+        )
+      if (!isSatisfied(mode, isolation))
+        throw nestingError(
+          `a savepoint cannot change its transaction to '${mode}'`,
+          "Remove these options. For a stricter isolation, set the database's `isolation`.",
+        )
+      isOpen = true
+      return executor.query('savepoint nested')
+    }
+    if (command === 'rollback') await executor.query('rollback to savepoint nested')
+    await executor.query('release savepoint nested')
+    isOpen = false
+    return NO_ROWS
+  }
+}
+
+function isSatisfied(mode = '', isolation = 'read committed'): boolean {
+  const level =
+    isolation === 'serializable' ? '(?:serializable|repeatable read|read \\w+)' : 'read \\w+'
+  return new RegExp(`^(?:isolation level ${level})? ?(?:read write)?$`).test(mode)
+}
+
+function nestingError(detail: string, fix: string): HoldfastError {
+  return new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', { detail, fix })
 }
 
 /**

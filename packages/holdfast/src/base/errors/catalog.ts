@@ -122,6 +122,24 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the route does not accept this type of file',
     fix: 'Send a file with one of the listed content types.',
   },
+  HF_PRECONDITION_FAILED: {
+    effect: 'none',
+    status: 412,
+    title: 'the precondition of a download does not hold',
+    fix: 'Download the current file from its start.',
+  },
+  HF_RANGE_UNSATISFIABLE: {
+    effect: 'none',
+    status: 416,
+    title: 'the range is outside the file',
+    fix: 'Request a range within the size that `Content-Range` gives.',
+  },
+  HF_ADDRESS_FORBIDDEN: {
+    effect: 'unknown',
+    status: 400,
+    title: 'the URL or one of its redirects leads to a private address',
+    fix: 'Use a public URL. To reach a private address on purpose, as in a test, list it in HOLDFAST_FETCH_ALLOW.',
+  },
   HF_CALLER_DENIED: {
     effect: 'none',
     status: 403,

@@ -9,6 +9,7 @@
  *   R1. A receipt leaves a set only if its event was applied, if it has expired, or if the set gets a
  *       placeholder for the same reader that is at least as young.
  *   R2. A placeholder matches no inbox row, so its reader reports stale data until it expires.
+ *       A caller that may have written without getting receipts has one for every reader.
  *   R3. A response lists additions and removals, so concurrent responses can arrive in any order.
  */
 import { hash } from 'node:crypto'
@@ -19,7 +20,7 @@ export const RECEIPT_LIFETIME_MS: number = 15 * 60_000
 /** The most receipts that a caller keeps, apart from one placeholder for each reader. */
 const KEPT_MAX = 32
 
-/** With these limits, a response's header and cookies fit into nginx's default buffer of 4 kB. */
+/** With these limits, a response's header fits into nginx's default buffer of 4 kB. */
 const ADDED_MAX = 16
 const CHANGES_MAX = 18
 
@@ -29,14 +30,40 @@ const ENTRIES_MAX = 128
 const TIME_DIGITS = 12
 const ID_DIGITS = 32
 
-/** True if the text has the form of a receipt. */
-export function isReceipt(text: string): boolean {
+/** The header of a caller that keeps receipts, but has none. */
+export const NO_RECEIPTS = 'none'
+
+/** The suffix of a placeholder that applies to every reader. */
+const ANY_READER = '00000000'
+
+/** The SQL that turns the column `receipt` into a placeholder for every reader. */
+export const PLACEHOLDER_SQL: string = `rpad(left(receipt, ${TIME_DIGITS}), 40, '0')`
+
+/** Returns the placeholder for whatever a caller may have written until now, in any service. */
+export function unknownWrites(nowMs: number): string {
+  return Math.floor(nowMs).toString(16).padStart(TIME_DIGITS, '0').padEnd(40, '0')
+}
+
+/** True for a result of `unknownWrites`. */
+export function isUnknownWrites(receipt: string): boolean {
+  return receipt.endsWith(ANY_READER) && isPlaceholder(receipt)
+}
+
+/** True if a receipt no longer counts. */
+export function hasExpired(receipt: string, nowMs: number): boolean {
+  return emittedAtMs(receipt) < nowMs - RECEIPT_LIFETIME_MS
+}
+
+function isReceipt(text: string): boolean {
   return /^[0-9a-f]{40}$/.test(text)
 }
 
 /** Parses a request's header. Returns `undefined` if it is malformed or too long. */
 export function parseReceipts(text: string): readonly string[] | undefined {
-  const entries = text === '' ? [] : text.split(',', ENTRIES_MAX + 1).map((each) => each.trim())
+  const entries =
+    text === '' || text === NO_RECEIPTS
+      ? []
+      : text.split(',', ENTRIES_MAX + 1).map((each) => each.trim())
   return entries.length <= ENTRIES_MAX && entries.every(isReceipt) ? entries : undefined
 }
 

@@ -54,6 +54,8 @@ export interface Emitter {
    * @throws HF_EVENT_INVALID (effect none) if the transaction would have too many events.
    */
   addAll(events: readonly BufferedEvent[]): void
+  /** Returns a function that undoes all later emissions and cancellations. */
+  mark(): () => void
   /**
    * Closes the emitter and returns the validated events with their ordering keys, in the order of
    * emission, followed by the rows that cancellations removed.
@@ -130,7 +132,14 @@ export function createEmitter(
     const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
     return Promise.all([...events, ...removals])
   }
-  return { emit, addAll, collect }
+  const mark = (): (() => void) => {
+    const [before, { length }] = [[...emitted], removals]
+    return () => {
+      emitted = [...before]
+      removals.length = length
+    }
+  }
+  return { emit, addAll, mark, collect }
 }
 
 /** Subscribers would otherwise receive an event that is missing from the stream's history. */

@@ -16,6 +16,7 @@ import {
 } from '../../model/index.ts'
 import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { enqueueJobs, type JobAccess } from './enqueue.ts'
+import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
 import { scheduleJob, unscheduleJob } from './schedules.ts'
 import { CANCEL_SQL, scopeOf, setRateStatement } from '../../execution/work/index.ts'
 import { decodeValue, jobValues } from './values.ts'
@@ -52,8 +53,8 @@ const IS_VISIBLE = `name = $1 and tenant = $2 and ${IN_CURRENT_BUCKET} and (expi
 /** Rows are read as text, because an application's driver can have its own type parsers. */
 export const SELECT_SNAPSHOTS: string = `
   select json_strip_nulls(json_build_object('id', id, 'status', status, 'enqueuedBy', context->'principal'->'id',
-    'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error))::text as fields,
-    result::text
+    'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error,
+    'receipts', ${RECEIPTS_SQL}))::text as fields, result::text
   from hf.job`
 
 const SELECT = `${SELECT_SNAPSHOTS} where ${IS_VISIBLE}`
@@ -98,7 +99,10 @@ async function listJobs<Result>(
 
 /** Parses a row. */
 export async function toSnapshot<Result>(job: Job, row: SnapshotRow): Promise<JobSnapshot<Result>> {
-  const { id, status, enqueuedBy, enqueuedAtMs, failures, progress, error } = JSON.parse(row.fields)
+  const { id, status, enqueuedBy, enqueuedAtMs, failures, progress, error, receipts } = JSON.parse(
+    row.fields,
+  )
+  passReceiptsOn(receipts)
   const known = {
     id,
     status,

@@ -23,3 +23,10 @@ export { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '
 export { HANDOVER_MS, ObservedSignal, WriteRetrier } from './interruptions.ts'
 export { fence, isFenced, updateHeldSql } from './lease.ts'
 export { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from './tables.ts'
+export {
+  addReceipts,
+  passReceiptsOn,
+  RECEIPTS_MAX,
+  RECEIPTS_SQL,
+  recordingCalls,
+} from './receipts.ts'

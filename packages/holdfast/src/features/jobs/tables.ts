@@ -36,7 +36,8 @@ create table hf.job (${WORK_COLUMNS},
   commits        int not null default 0,
   run_id         text collate "C",
   wakes          int not null default 0,
-  cancel_reason  text
+  cancel_reason  text,
+  receipts       text[]
 ) with (fillfactor = 70);
 ${workTablesSql('job')}
 create unique index job_unique on hf.job (unique_key, (started_at is null)) where ${HAS_UNIQUE_KEY};
@@ -47,6 +48,7 @@ comment on table  hf.job             is 'One row per job or run of a workflow, u
 comment on column hf.job.run_id      is 'The ID of a run, with its tenant. Its status is unmatched while events have arrived but it has not started';
 comment on column hf.job.wakes       is 'Counts the events, cancellations and ended children of a run, so that its worker cannot overlook one';
 comment on column hf.job.cancel_reason is 'Asks a run to compensate. In contrast, is_canceled abandons it';
+comment on column hf.job.receipts    is 'Name the events of the job that a read-your-writes query may wait for';
 comment on column hf.job.unique_key  is 'Hash of the unique key and its scope';
 comment on column hf.job.context     is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
 comment on column hf.job.parent      is 'The step of a workflow that waits for the job';

@@ -10,7 +10,7 @@ import {
 import type { JobWatch } from '../../model/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 import { isJobId, SELECT_SNAPSHOTS, type SnapshotRow, toSnapshot } from '../jobs/index.ts'
-import { encodeEvent, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
+import { encodeEvent, formatReceipts, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
 
 /** A job, with null fields if it does not exist. */
@@ -48,10 +48,9 @@ export async function* jobEvents(
     if (state.fields === null) break
     const snapshot = await toSnapshot<never>(job, state)
     const data = await encodeEvent(route, toEvent(snapshot))
+    const event = `${sent === undefined ? formatRetry(context) : ''}data: ${data}\n\n`
     yield Buffer.from(
-      data === sent
-        ? HEARTBEAT
-        : `${sent === undefined ? formatRetry(context) : ''}data: ${data}\n\n`,
+      formatReceipts(JSON.parse(state.fields).receipts) + (data === sent ? HEARTBEAT : event),
     )
     if (['completed', 'failed', 'canceled'].includes(snapshot.status)) break
     wanted.seen = state.fields

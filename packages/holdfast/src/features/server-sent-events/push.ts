@@ -39,6 +39,10 @@ export function openPushScope(
     members: {
       push: Object.fromEntries(routes.map((route) => [route.name, push.bind(undefined, route)])),
     },
+    mark() {
+      const { length } = events
+      return () => void (channels.length = events.length = length)
+    },
     async close({ isDiscarded }) {
       isClosed = true
       if (isDiscarded || events.length === 0) return

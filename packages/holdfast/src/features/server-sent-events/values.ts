@@ -79,3 +79,8 @@ export function invalidUse({ name }: EventRoute, problem: string): HoldfastError
     detail: `the server-sent events of '${name}': ${problem}`,
   })
 }
+
+/** Sends the receipts of a job or a run as a comment, which only generated clients read. */
+export function formatReceipts(receipts: string | null | undefined): string {
+  return receipts ? `: receipts ${receipts}\n` : ''
+}

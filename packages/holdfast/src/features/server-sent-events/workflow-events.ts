@@ -17,8 +17,9 @@ import {
 } from '../../execution/context/index.ts'
 import type { MappedWorkflowWatch, WorkflowStatus, WorkflowWatch } from '../../model/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
+import { RECEIPTS_SQL } from '../jobs/index.ts'
 import { IS_EXPIRED, keyOf, STATUS_SQL, workflowValues } from '../workflows/index.ts'
-import { encodeEvent, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
+import { encodeEvent, formatReceipts, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
 
 /** The position of a client that has no chunks. */
@@ -38,6 +39,7 @@ type Watch = (WorkflowWatch<unknown> | MappedWorkflowWatch<unknown>) & { readonl
 export interface OutputPage {
   readonly status: WorkflowStatus | 'not-found'
   readonly isKnown: boolean
+  readonly receipts: string | null
   readonly chunks: readonly { readonly id: string; readonly data: string }[]
 }
 
@@ -51,9 +53,9 @@ const SEEN_NUMBER = `split_part(seen, '.', 1)::int`
 export const WORKFLOW_LOOKUP: Lookup = {
   columns: 'name text, tenant text, started text, seen text',
   select: `
-    select json_build_object('status', coalesce(status, 'not-found'), 'isKnown', is_known, 'chunks', chunks) from (select) as one
+    select json_build_object('status', coalesce(status, 'not-found'), 'isKnown', is_known, 'chunks', chunks, 'receipts', receipts) from (select) as one
       left join (
-        select id, ${STATUS_SQL} as status, (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
+        select id, ${STATUS_SQL} as status, ${RECEIPTS_SQL} as receipts, (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
         from hf.job as job where name = wanted.name and tenant = wanted.tenant and id = wanted.id and status <> 'unmatched'
           and (bucket = wanted.bucket or least(bucket, wanted.bucket) < 0) and not ${IS_EXPIRED}
           and wanted.started in ('', ${STARTED}) offset 0) as found on true,
@@ -90,7 +92,8 @@ export async function* workflowEvents(
       seen = START
       yield Buffer.from(`event: reload\nid: ${START}\ndata: {}\n\n`)
     } else if (page.chunks.length === 0) {
-      yield Buffer.from(`event: end\nid: ${FINAL_EVENT_ID}\ndata: {"status":"${page.status}"}\n\n`)
+      const end = `event: end\nid: ${FINAL_EVENT_ID}\ndata: {"status":"${page.status}"}\n\n`
+      yield Buffer.from(formatReceipts(page.receipts) + end)
       return
     } else {
       let text = ''

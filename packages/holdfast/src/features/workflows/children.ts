@@ -12,9 +12,12 @@ import { isHoldfastError } from '../../base/errors/index.ts'
 import { queryByIndex, type Transaction } from '../../db/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { usesReceipts } from '../../execution/index.ts'
 import { CANCEL_SQL, RETRY_SQL, setStatusSql } from '../../execution/work/index.ts'
 import { capture, toSchemaInput } from '../../model/serialization/index.ts'
 import {
+  addReceipts,
+  RECEIPTS_MAX,
   CHILD_STATE_SQL,
   CHILD_STATES,
   deriveKey,
@@ -79,8 +82,23 @@ const FIND_FAILED = `
 
 const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
 
+// One more than a row keeps, which becomes the placeholder for the rest.
+const READ_RECEIPTS = `
+  select distinct unnest(receipts) collate "C" as receipt from hf.job where parent->>'key' = $1 and parent is not null
+  order by 1 desc limit ${RECEIPTS_MAX + 1}`
+
 /** Looks at the step's children, and starts, cancels or compensates the next ones. */
 export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
+  const outcome = await advance(look)
+  if (outcome.kind !== 'waiting' && usesReceipts(look.serviceContext.system)) {
+    const { rows } = await query<{ receipt: string }>(look, READ_RECEIPTS)
+    const receipts = rows.map(({ receipt }) => receipt)
+    if (receipts.length > 0) look.tx.beforeCommit(addReceipts(look.parent, receipts))
+  }
+  return outcome
+}
+
+async function advance(look: ChildLook): Promise<StepOutcome> {
   const { request, entry, serviceContext, runtime, tx } = look
   const access = runtime.jobs.open(serviceContext, tx, request.job)
   const mayUndo = request.workflow !== undefined && !request.keepsCompleted && !look.hasPassedPivot

@@ -33,7 +33,14 @@ import {
   formatTraceparent,
   type WorkflowChange,
 } from '../../telemetry/index.ts'
-import { deriveKey, type JobAccess, type JobParent, wakeSql } from '../jobs/index.ts'
+import {
+  deriveKey,
+  type JobAccess,
+  type JobParent,
+  passReceiptsOn,
+  RECEIPTS_SQL,
+  wakeSql,
+} from '../jobs/index.ts'
 import type { Checkpoint } from './journal.ts'
 import type { StoredEvent } from './replay.ts'
 import { decodeResult, encodeInput, workflowValues } from './values.ts'
@@ -243,7 +250,7 @@ async function startRun(access: RunAccess, input: unknown): Promise<StartedWorkf
 // The JSON is read as text, because an application's driver can have its own type parsers.
 const selectSnapshots = (more = ''): string => `
   select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy", checkpoint::text, result::text,
-    ${STUCK_REASON_SQL} as "stuckReason"${more} from hf.job as job`
+    ${RECEIPTS_SQL} as receipts, ${STUCK_REASON_SQL} as "stuckReason"${more} from hf.job as job`
 
 interface SnapshotRow {
   readonly id: string
@@ -252,6 +259,7 @@ interface SnapshotRow {
   readonly checkpoint: string
   readonly result: string | null
   readonly stuckReason: string | null
+  readonly receipts: string | null
   readonly archivedStep?: string | null
 }
 
@@ -303,6 +311,7 @@ async function listRuns<Result>(
 function toSnapshot<Result>(row: SnapshotRow): WorkflowSnapshot<Result> {
   const { steps = [], failure }: Checkpoint = JSON.parse(row.checkpoint)
   const data = decodeResult(failure?.data)
+  passReceiptsOn(row.receipts)
   return {
     id: unqualifyId(row.id),
     status: row.status,

@@ -29,7 +29,15 @@ import {
 import type { Workflow } from '../../model/index.ts'
 import { isTurnedAway } from '../../rpc/index.ts'
 import type { WorkflowScope } from '../../telemetry/index.ts'
-import { type AttemptOptions, deriveKey, fence, isFenced, WriteRetrier } from '../jobs/index.ts'
+import {
+  addReceipts,
+  type AttemptOptions,
+  deriveKey,
+  fence,
+  isFenced,
+  recordingCalls,
+  WriteRetrier,
+} from '../jobs/index.ts'
 import { isChildMistake, lookAtChildren } from './children.ts'
 import type { Journal } from './journal.ts'
 import {
@@ -101,7 +109,8 @@ export class WorkflowAttempt implements WorkAttempt {
   #lastResult: 'advanced' | 'failed' | undefined
 
   constructor(options: AttemptOptions, workflow: Workflow, runtime: WorkflowRuntime) {
-    const { serviceContext, claimed, calls } = options
+    const { serviceContext, claimed } = options
+    const calls = recordingCalls(options, (write) => this.#retrier.persist(write))
     const { name, tenant, id, owner, bucket, input, version, context, enqueuedAtMs } = claimed
     const { service, world } = serviceContext
     const runId = claimed.runId ?? ''
@@ -404,6 +413,7 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     return executeTransaction(serviceContext, timeoutMs, work, {
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      storeReceipts: (receipts) => addReceipts(this.lease, receipts),
     })
   }
 

@@ -28,7 +28,7 @@ import { describeProblem, encodeResult } from './values.ts'
 /** What the steps of one attempt of a run share. */
 export interface StepEnvironment {
   readonly serviceContext: ServiceContext
-  readonly calls: CallFactory
+  readonly calls: Pick<CallFactory, 'bind'>
   readonly workflowName: string
   readonly output: OutputWriter
   /** Returns the key of a step in the current cycle (A2). */

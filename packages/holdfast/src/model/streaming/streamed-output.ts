@@ -18,6 +18,7 @@ export type Streaming =
       readonly timeoutMs: number
     }
   | { readonly kind: 'events' }
+  | { readonly kind: 'raw' }
 
 /** The result of `download` or `serverSentEvents`. `query` and `command` unwrap it. */
 export interface StreamedOutput<
@@ -58,19 +59,30 @@ export function download(options: DownloadOptions = {}): StreamedOutput<'downloa
 /** Text is sent as UTF-8. Streams of Node.js and of the web are async iterables. */
 export type Chunks = AsyncIterable<Uint8Array | string>
 
+/** A part of a file. Both offsets are inclusive, as for `createReadStream` and in HTTP. */
+export interface ByteRange {
+  readonly start: number
+  readonly end: number
+}
+
 /** What the handler of a `download` returns. */
 export interface Download<Context> {
   /**
    * A function is called after the handler's transaction has ended, and is read only as fast as the
-   * client receives. If it fails after its first chunk, the connection is cut.
+   * client receives. If it fails after its first chunk, the connection is cut. If it reads `range` from its
+   * context and that is defined, it must return only those bytes. Otherwise Holdfast skips the others.
    */
   readonly body: Uint8Array | string | ((context: Context) => Chunks | Promise<Chunks>)
   /** @defaultValue that of the contract, or `application/octet-stream` */
   readonly contentType?: string
   /** Makes a browser save the file under this name. @defaultValue the browser may display it */
   readonly fileName?: string
-  /** Sent as `Content-Length`. A body with another size fails. @defaultValue unknown for a function */
+  /** The whole size. `Range` needs it, and a body with another size fails. @defaultValue unknown for a function */
   readonly size?: number
+  /** Identifies the content for conditional requests, without quotes. @defaultValue a hash, and none for a function */
+  readonly etag?: string
+  /** Answers `If-Modified-Since`, to the second. @defaultValue none */
+  readonly lastModified?: Date
 }
 
 /**

@@ -2,6 +2,7 @@
  * The rules for operations that stream their request or their response.
  */
 import type { Contract, Operation } from '../contract.ts'
+import type { Streaming } from './streamed-output.ts'
 import { findUploadProblem } from './upload.ts'
 
 /** Returns true if the operation can be used only through its public route. */
@@ -10,10 +11,15 @@ export function isStreamed(operation: Operation): boolean {
 }
 
 /** Says what an operation streams, if anything. */
-export function bodyStyleOf(operation: Operation): 'json' | 'upload' | 'download' | 'events' {
+export function bodyStyleOf(operation: Operation): 'json' | 'upload' | Streaming['kind'] {
   if (operation.kind === 'event') return 'json'
   const isUpload = operation.kind === 'command' && operation.http?.upload !== undefined
   return operation.streaming?.kind ?? (isUpload ? 'upload' : 'json')
+}
+
+/** True for the result of `rawRoute`. */
+export function isRawRoute(operation: Operation): boolean {
+  return bodyStyleOf(operation) === 'raw'
 }
 
 /** Lists what is wrong with the streamed operations of a service. */
@@ -22,11 +28,17 @@ export function findStreamingProblems(
   handlers: Readonly<Record<string, object>>,
 ): readonly string[] {
   return Object.values(operations).flatMap((operation) => {
-    const problem =
-      findOutputProblem(operation, operations) ??
-      findRequestProblem(operation, operations, handlers[operation.name] ?? {})
+    const handler = handlers[operation.name] ?? {}
+    const problem = isRawRoute(operation)
+      ? findRawProblem(handler)
+      : (findOutputProblem(operation, operations) ??
+        findRequestProblem(operation, operations, handler))
     return problem === undefined ? [] : `${operation.name}: ${problem}`
   })
+}
+
+function findRawProblem(handler: object): string | undefined {
+  return 'prepare' in handler ? 'the handler of a raw route must be a plain function' : undefined
 }
 
 function findOutputProblem(
@@ -43,8 +55,8 @@ function findOutputProblem(
       : undefined
   if (streaming.kind === 'download')
     return 'only a query can be a download. Return an ID with which the client calls one'
-  if (!operation.keyed)
-    return 'a command with server-sent events needs an idempotencyKey, because a client reconnects by repeating it'
+  if (!operation.keyed || operation.isKeyOptional === true)
+    return 'a command with server-sent events needs a required idempotencyKey, because a client reconnects by repeating it'
   if (http.upload !== undefined || http.form === true || http.webhook !== undefined)
     return 'server-sent events cannot be combined with http.upload, http.form or http.webhook'
   return hasCompensation(operation.name, operations)

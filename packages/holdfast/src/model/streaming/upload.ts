@@ -12,6 +12,8 @@ export interface UploadOptions {
   readonly maxFiles?: number
   /** Such as `'text/csv'` or `'image/*'`. Any other gets a 415. @defaultValue any type */
   readonly contentTypes?: readonly string[]
+  /** Accepts a form without a file, for which `file` is `undefined`. The body must then be a form. @defaultValue false */
+  readonly optional?: boolean
   /** The time to receive and store the files, at most 6 hours. @defaultValue '5m' */
   readonly timeout?: Duration
 }
@@ -32,7 +34,7 @@ export interface UploadedFile {
 
 /** What the prepare phase of an upload also receives. */
 export interface UploadContext {
-  /** The first file. A request without one is rejected. */
+  /** The first file. A request without one is rejected, unless the upload is `optional`. */
   readonly file: UploadedFile
   /** All files, including the first. Read each one before you ask for the next. */
   readonly files: AsyncIterable<UploadedFile>
@@ -62,7 +64,13 @@ export function findUploadProblem(options: UploadOptions): string | undefined {
   if (contentTypes?.length === 0 || contentTypes?.some((each) => !MEDIA_RANGE.test(each)))
     return "contentTypes must list lowercase types such as 'text/csv' or 'image/*'"
   if (uploadTimeoutMs(options) > TRANSFER_MS_MAX) return 'timeout can be at most 6 hours'
-  return describeUnknownOption(options, ['maxBytes', 'maxFiles', 'contentTypes', 'timeout'])
+  return describeUnknownOption(options, [
+    'maxBytes',
+    'maxFiles',
+    'contentTypes',
+    'optional',
+    'timeout',
+  ])
 }
 
 const MEDIA_RANGE = /^[a-z]+\/(?:\*|[a-z\d.+_-]+)$/

@@ -16,12 +16,7 @@ import {
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
-import {
-  findJobProblem,
-  type Job,
-  type JobShardKey,
-  splitArguments,
-} from '../jobs/job.ts'
+import { findJobProblem, type Job, type JobShardKey, splitArguments } from '../jobs/job.ts'
 import { assertKnownOptions, invalidDeclaration, optionMs } from '../options.ts'
 import type { InputOf, OutputOf, Schema } from '../schema.ts'
 import type { ShardKeyFunction } from '../sharding/sharding-options.ts'

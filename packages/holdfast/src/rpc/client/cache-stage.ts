@@ -41,6 +41,7 @@ import {
 } from '../../model/serialization/index.ts'
 import {
   EMPTY_TOKEN,
+  isUnknownWrites,
   isPositionError,
   PositionSession,
   type PositionToken,
@@ -136,7 +137,8 @@ class CachingClient {
     shared: SharedRequest,
   ): Promise<CallResult> {
     const result = await this.#wait(call, request, shared)
-    const exchanged = { sent: shared.sent, received: shared.session.changes() }
+    const { sent, session } = shared
+    const exchanged = { sent, received: session.changes(), receipts: session.receipts.all }
     if ('error' in result ? isPositionError(result.error) : !this.#accepts(call, exchanged)) {
       call.nowMs = this.#nowMs()
       return call.nowMs < call.untilMs ? this.#next(call) : this.#timeoutFailure(call)
@@ -151,12 +153,14 @@ class CachingClient {
     const freshness = reference.operation.kind === 'query' && reference.operation.freshness
     if (positions === undefined || (freshness !== 'primary' && freshness !== 'read-your-writes'))
       return true
+    if (freshness === 'read-your-writes' && positions.receipts?.some(isUnknownWrites)) return false
     return isRecentEnough(reference, exchanged, positions.sent)
   }
 
   /** Another caller's response must not move this caller's token back. */
   #advance(call: CallContext, exchanged: ExchangedPositions): void {
     const own = call.positions?.sent ?? EMPTY_TOKEN
+    call.positions?.session.receipts.add(exchanged.receipts ?? [])
     if (isRecentEnough(this.#runtime.reference, exchanged, own))
       this.#absorb(call, exchanged.received)
   }
@@ -226,7 +230,12 @@ class CachingClient {
     } finally {
       if (result?.kind === 'ok' && !result.degraded) {
         const received = call.positions?.session.changes() ?? EMPTY_TOKEN
-        const cached = { value: result.value, sent: call.positions?.sent ?? EMPTY_TOKEN, received }
+        const cached = {
+          value: result.value,
+          sent: call.positions?.sent ?? EMPTY_TOKEN,
+          received,
+          receipts: call.positions?.session.receipts.all,
+        }
         this.#cache.recordResponse(request, cached, this.#nowMs(), this.#runtime.random)
       } else this.#cache.recordFailure(request)
     }

@@ -18,6 +18,8 @@ import { isReadYourWrites } from './positions.ts'
 export interface ExchangedPositions {
   readonly sent: PositionToken
   readonly received: PositionToken
+  /** The receipts of a job or a run that the response describes. */
+  readonly receipts?: readonly string[] | undefined
 }
 
 /** True if the response includes everything that the token `required` stands for (V1). */

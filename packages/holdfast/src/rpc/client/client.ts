@@ -36,8 +36,8 @@ import { Upstream } from './upstream.ts'
 import { compileClientPipeline as compileOutgoing } from './client-pipeline.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
-import { PositionSession } from '../../db/positions/index.ts'
-import { backgroundTokenOf } from './positions.ts'
+import { PositionSession, type ReceiptSet, unknownWrites } from '../../db/positions/index.ts'
+import { backgroundReceipts, backgroundTokenOf } from './positions.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
 import type { HeldCalls } from './held-calls.ts'
 
@@ -91,10 +91,12 @@ export interface ClientOptions {
 export interface CallListener {
   /** The positions of the handler's caller, which the calls send and advance. */
   readonly positions?: PositionSession
+  /** The receipts of background work, which has no `positions`. */
+  readonly receipts?: ReceiptSet
   /** Runs before a command is called, and rejects the call if it throws. */
-  readonly onCommand: (command: EdgeOperation, options: CallOptions) => void
+  readonly onCommand?: (command: EdgeOperation, options: CallOptions) => void
   /** Runs when a call returns a degraded response. */
-  readonly onDegraded: (degradation: Degradation) => void
+  readonly onDegraded?: (degradation: Degradation) => void
 }
 
 /** Creates `call` functions for one caller. They share one compiled pipeline per operation. */
@@ -243,11 +245,14 @@ interface CallScope {
 }
 
 /** Background work starts anew for each call, because a workflow can learn of changes between its steps. */
-function chooseSession({ initialToken }: Caller, listener?: CallListener): () => PositionSession {
+function chooseSession(
+  { initialToken, world }: Caller,
+  listener?: CallListener,
+): () => PositionSession {
   const session = listener?.positions ?? new PositionSession()
-  if (listener?.positions === undefined && initialToken !== undefined)
-    return () => new PositionSession(initialToken, session.receipts)
-  return () => session
+  if (listener?.positions !== undefined || !initialToken?.size) return () => session
+  const receipts = listener?.receipts ?? backgroundReceipts(world.clock)
+  return () => new PositionSession(initialToken, receipts)
 }
 
 const NO_OPTIONS: CallOptions = {}
@@ -269,22 +274,30 @@ function createCallFunction(
     try {
       // Only `edge` creates references, and only for commands and queries.
       const reference = anyReference as EdgeOperation
-      if (reference.operation.kind === 'command') listener?.onCommand(reference, callerOptions)
+      if (reference.operation.kind === 'command') listener?.onCommand?.(reference, callerOptions)
       const { runtime, runPipeline } = getPipeline(reference)
       const options =
         keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)
       const signal = combineSignals(abort, options.signal)
       const start = (): CallContext => startCall(runtime, input, options, signal, getSession())
-      if (held === undefined) return runPipeline(start(), mapResult)
+      const finish: ResultMapper<T> = (result) => {
+        const { caller } = runtime
+        const isCommand = reference.operation.kind === 'command'
+        if (result.kind === 'unknown' && isCommand && !caller.isExternal(reference.target))
+          getSession().receipts.add([unknownWrites(caller.world.clock.wallMs())])
+        return mapResult(result, reference)
+      }
+      if (held === undefined) return runPipeline(start(), finish)
       return held
         .call(() => runPipeline(start(), (result) => result))
-        .then((result) => mapResult(result, reference))
+        .then((result) => finish(result, reference))
     } catch (error) {
       return Promise.reject(error)
     }
   }
   const reportDegradation = (result: CallResult): CallResult => {
-    if ('degraded' in result && result.degraded !== undefined) listener?.onDegraded(result.degraded)
+    if ('degraded' in result && result.degraded !== undefined)
+      listener?.onDegraded?.(result.degraded)
     return result
   }
   const mapToOutput: ResultMapper<unknown> = (result, reference) =>

@@ -3,8 +3,14 @@
  */
 import { edgeOperations, type EdgeOperation, hasReadYourWrites } from '../../model/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { parseToken, PositionSession, type PositionToken } from '../../db/positions/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
+import {
+  parseToken,
+  PositionSession,
+  type PositionToken,
+  ReceiptSet,
+  unknownWrites,
+} from '../../db/positions/index.ts'
+import type { Clock, WireResponse } from '../../base/world/index.ts'
 import { header } from '../protocol/headers.ts'
 
 /** A caller's session, and its token when the call began. All attempts send that token. */
@@ -26,6 +32,11 @@ export function backgroundTokenOf(
   const session = new PositionSession()
   session.setLatest(servicesWithPositions(serviceContext))
   return session.token
+}
+
+/** Returns the receipts with which such work begins. It has none for the events that caused it. */
+export function backgroundReceipts(clock: Clock): ReceiptSet {
+  return new ReceiptSet([unknownWrites(clock.wallMs())])
 }
 
 /** Lists the services whose reads depend on a position. */

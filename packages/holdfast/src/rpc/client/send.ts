@@ -17,7 +17,7 @@ import {
   utf8,
   type WireResponse,
 } from '../../base/world/index.ts'
-import { formatToken } from '../../db/positions/index.ts'
+import { formatToken, NO_RECEIPTS } from '../../db/positions/index.ts'
 import { receivePositions } from './positions.ts'
 import { sendWithCredentials } from './external/credentials.ts'
 import { toExternalRequest } from './external/envelope.ts'
@@ -76,9 +76,8 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
         fields['holdfast-principal'] = encodePrincipal(call.principal)
       if (call.positions !== undefined && call.positions.sent.size > 0)
         fields['holdfast-position'] = formatToken(call.positions.sent)
-      const receipts = call.positions?.receipts
-      if (receipts !== undefined && receipts.length > 0)
-        fields['holdfast-receipts'] = receipts.join(',')
+      if (call.positions !== undefined)
+        fields['holdfast-receipts'] = call.positions.receipts?.join(',') || NO_RECEIPTS
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
       const request = { method, path, headers: fields, body, callee }

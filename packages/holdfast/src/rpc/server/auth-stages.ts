@@ -34,6 +34,7 @@ import {
   mayBeForged,
   type PresentedCredentials,
 } from './authentication.ts'
+import { isOnRawRoute } from './http/raw-route.ts'
 import { addToList } from './http/response-head.ts'
 import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
@@ -68,12 +69,17 @@ export function credentials(server: ServerContext): Interceptor | undefined {
       // A webhook is authenticated by its signature, not by a user's credential.
       if (!isOnDeclaredRoute(incoming) || operationOf(incoming).http?.webhook !== undefined)
         return undefined
+      const isRaw = isOnRawRoute(incoming)
+      // A public raw route is usually the sign-in itself, which an expired credential must not block.
+      if (isRaw && ruleOf(service, incoming) === 'anyone') return undefined
       const request = incoming.unrestricted
+      const mayWrite = isRaw
+        ? !['GET', 'HEAD'].includes(request.method)
+        : operationOf(incoming).kind === 'command'
       const found = authentication.find(request)
       if (found === undefined)
         return ruleOf(service, incoming) === 'anyone' ? undefined : rejectAnonymous()
-      if (operationOf(incoming).kind === 'command' && mayBeForged(found, request, corsOrigins))
-        return rejectForged()
+      if (mayWrite && mayBeForged(found, request, corsOrigins)) return rejectForged()
       if (isSpoofed(found, request, publicPolicy.trustedProxies))
         return withChallenge(rejectSpoofed(), service)
       incoming.credentials = found

@@ -16,7 +16,14 @@ import { assert } from '../../base/errors/index.ts'
 import { hasReadYourWrites } from '../../model/index.ts'
 import {
   EMPTY_TOKEN,
+  formatReceiptChanges,
   formatToken,
+  hasExpired,
+  isUnknownWrites,
+  NO_RECEIPTS,
+  parseReceipts,
+  ReceiptSet,
+  unknownWrites,
   invalidTokenError,
   parseToken,
   PositionSession,
@@ -25,7 +32,6 @@ import { servicesWithPositions } from '../client/positions.ts'
 import { header } from '../protocol/headers.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import { addToList } from './http/response-head.ts'
-import { readReceipts, reportReceipts } from './receipts/exchange.ts'
 import {
   type Interceptor,
   operationNameOf,
@@ -36,17 +42,35 @@ import {
 
 /** Reads the request's position token and receipts. @throws HF_POSITION_INVALID (effect none) */
 export function positionToken({ serviceContext }: ServerContext): Interceptor {
+  const { service, world } = serviceContext
+  const hasSessions = servicesWithPositions(serviceContext).length > 0
   return {
     onRequest: (incoming) => {
-      const text = incoming.request.headers[header.position] ?? ''
-      const receipts = readReceipts(incoming, serviceContext.world.clock)
-      if (text === '' && receipts === undefined) return undefined
+      const { [header.position]: text = '', [header.receipts]: sent } = incoming.request.headers
+      if (text === '' && (sent === NO_RECEIPTS || (sent === undefined && !hasSessions)))
+        return undefined
       const token = text === '' ? EMPTY_TOKEN : parseToken(text)
       if (token === undefined) throw invalidTokenError(`${header.position} is not a position token`)
-      incoming.positions = new PositionSession(token, receipts)
+      const nowMs = world.clock.wallMs()
+      // A client that keeps no receipts may have written anything.
+      const listed = sent === undefined ? [unknownWrites(nowMs)] : parseReceipts(sent)
+      if (listed === undefined)
+        throw invalidTokenError(`${header.receipts} is malformed or too long`)
+      const receipts = new ReceiptSet([...new Set(listed)])
+      receipts.remove(listed.filter((each) => hasExpired(each, nowMs)))
+      const needsLatest =
+        isSessionRead(incoming) && !token.has(service.name) && receipts.all.some(isUnknownWrites)
+      const initial = needsLatest ? new Map(token).set(service.name, { kind: 'latest' }) : token
+      incoming.positions = new PositionSession(initial, receipts)
       return undefined
     },
   }
+}
+
+/** True if the request is for a read-your-writes query. */
+export function isSessionRead({ route }: RequestContext): boolean {
+  const operation = route.kind === 'operation' ? route.operation : undefined
+  return operation?.kind === 'query' && operation.freshness === 'read-your-writes'
 }
 
 /** Reports the positions that changed during a request, also if it failed. */
@@ -54,11 +78,13 @@ export function positionReport(): Interceptor {
   return {
     onResponse: (incoming, reply) => {
       if (reply === undefined) return
+      const receipts = incoming.positions.receipts.changes()
+      // A response from an HTTP cache would not give the receipts to the next client.
+      if ((receipts?.added.length ?? 0) > 0 && mayBeStored(incoming, reply))
+        reply.headers['cache-control'] = 'no-store'
       const isStorable = mayBeStored(incoming, reply)
-      if (!isStorable) reportReceipts(incoming, reply)
-      const { route } = incoming
-      const operation = route.kind === 'operation' ? route.operation : undefined
-      if (isStorable && operation?.kind === 'query' && operation.freshness === 'read-your-writes')
+      if (!isStorable && receipts) reply.headers[header.receipts] = formatReceiptChanges(receipts)
+      if (isStorable && isSessionRead(incoming))
         reply.headers['vary'] = addToList(reply.headers['vary'], [header.position])
       // An HTTP cache would later replace a client's position with this older one.
       else if (isStorable) return

@@ -36,8 +36,9 @@ export function retryAfterJitter({ serviceContext }: ServerContext): Interceptor
   return {
     onResponse: (_incoming, reply) => {
       const retryAfter = reply?.headers[header.retryAfter]
-      if (reply === undefined || retryAfter === undefined) return
       const seconds = Number(retryAfter)
+      // A handler can also send a date.
+      if (reply === undefined || Number.isNaN(seconds)) return
       const jitter = randomInteger(random, 1 + Math.ceil(seconds * JITTER_RATIO))
       reply.headers[header.retryAfter] = String(seconds + jitter)
     },

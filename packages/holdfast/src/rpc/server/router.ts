@@ -10,7 +10,13 @@
  *   R3. A target that a proxy or a framework could read as another path has no route, because rules
  *       and middleware for the route's path may not have seen it.
  */
-import { matchRoute, type Operation, type Service, withBasePath } from '../../model/index.ts'
+import {
+  matchRoute,
+  methodsOf,
+  type Operation,
+  type Service,
+  withBasePath,
+} from '../../model/index.ts'
 import { EVENTS_PATH } from '../protocol/headers.ts'
 
 /** An operation that can be called: a command or a query. */
@@ -38,7 +44,7 @@ export type Params = Readonly<Record<string, string>>
 export type Router = (method: string, path: string) => Route
 
 interface Pattern {
-  /** The full route, such as `GET /items/:id`. `method` and `path` are its two parts. */
+  /** The full route, such as `GET /items/:id`. `method` is one of those that it receives. */
   readonly route: string
   readonly method: string
   readonly path: string
@@ -117,18 +123,15 @@ function toRoute({ operation, isPublic }: Pattern, params: Params): Route {
 
 function buildPatterns(operation: Operation, audience: Audience, basePath: string): Pattern[] {
   if (operation.kind === 'event') return []
-  const declared =
-    operation.http === undefined ? [] : [withBasePath(operation.http.route, basePath)]
-  // HEAD must have no effect, so it is not offered for a command.
-  if (operation.kind === 'query' && declared[0]?.startsWith('GET ') === true)
-    declared.push(declared[0].replace('GET', 'HEAD'))
-  const defaults = audience === 'public' ? [] : [`POST /${operation.contract}/${operation.name}`]
-  const routes = [...defaults, ...declared]
-  return routes.map((route, index) => {
-    const methodEnd = route.indexOf(' ')
-    const [method, path] = [route.slice(0, methodEnd), route.slice(methodEnd + 1)]
-    return { route, method, path, operation, isPublic: index >= defaults.length }
-  })
+  const toPatterns = (route: string, isPublic: boolean): Pattern[] =>
+    methodsOf(route, operation.kind === 'query').map((method) => {
+      return { route, method, path: route.slice(route.indexOf(' ') + 1), operation, isPublic }
+    })
+  const { contract, name, http } = operation
+  return [
+    ...(audience === 'public' ? [] : toPatterns(`POST /${contract}/${name}`, false)),
+    ...(http === undefined ? [] : toPatterns(withBasePath(http.route, basePath), true)),
+  ]
 }
 
 function countParameters({ route }: Pattern): number {

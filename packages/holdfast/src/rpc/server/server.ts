@@ -11,6 +11,7 @@ import { createRequestContext, type EventReceiver, type RequestContext } from '.
 import { createServerPipeline } from './server-pipeline.ts'
 import { reportError } from '../../telemetry/index.ts'
 import { createErrorFormatter, type ErrorFormatter } from './http/error-format.ts'
+import { isOnRawRoute } from './http/raw-route.ts'
 import { assertWebhookSecrets } from './http/webhook-secrets.ts'
 import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
@@ -77,8 +78,11 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const publicPipeline =
     formatError === undefined
       ? pipeline
-      : async (incoming: RequestContext) =>
-          formatError(incoming.unrestricted, await pipeline(incoming))
+      : async (incoming: RequestContext) => {
+          const reply = await pipeline(incoming)
+          const isOwn = reply.code === undefined && isOnRawRoute(incoming)
+          return isOwn ? reply : formatError(incoming.unrestricted, reply)
+        }
   return {
     verify: () => {
       server.authentication.start()

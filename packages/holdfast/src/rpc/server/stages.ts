@@ -11,6 +11,7 @@ import { devHooks, TimedSignal, timerAt } from '../../base/world/index.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
 import { invalidInputReply } from './http/invalid-input.ts'
+import { isOnRawRoute } from './http/raw-route.ts'
 import { describeRouteIssues, readRouteInput } from './http/route-input.ts'
 import {
   accountOf,
@@ -72,7 +73,7 @@ export function telemetry({ serviceContext }: ServerContext): Interceptor {
       }
       if (reply === undefined) return
       if (incoming.route.kind !== 'events') {
-        const refusal = refusalOf(reply)
+        const refusal = isOnRawRoute(incoming) ? undefined : refusalOf(reply)
         const isHurried = reply.status >= 500 && incoming.client?.hasShortDeadline === true
         const event: TelemetryEvent = {
           type: 'request.completed',
@@ -437,9 +438,10 @@ function resolveKey(incoming: RequestContext): string | undefined {
   if (rule === undefined) return undefined
   if (rule === 'from-caller' && incoming.webhook !== undefined)
     return readEventId(incoming.webhook.eventId)
+  const sent = incoming.request.headers[header.key]
+  if (sent === undefined && operation.kind === 'command' && operation.isKeyOptional)
+    return undefined
   // If the contract derives the key, a header cannot override it, because the contract defines what
   // counts as a duplicate.
-  return rule === 'from-caller'
-    ? readKey(incoming.request.headers[header.key])
-    : deriveKey(rule, incoming.input)
+  return rule === 'from-caller' ? readKey(sent) : deriveKey(rule, incoming.input)
 }

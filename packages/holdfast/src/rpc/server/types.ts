@@ -80,7 +80,7 @@ export interface RequestContext {
   client: PublicClient | undefined
   /** The name of the caller. Set by the `identity` stage. */
   caller: string
-  /** The request with all of its headers. Only authentication, `http/` and `receipts/` may read it. */
+  /** The request with all of its headers. Only authentication, `http/` and `streaming/` may read it. */
   unrestricted: IncomingRequest
   /** The end user's credentials, if there are any. Set by the `credentials` stage. */
   credentials: PresentedCredentials | undefined
@@ -116,6 +116,8 @@ export interface RequestContext {
   upload: { readonly sinceMs: number; untilMs?: number } | undefined
   /** The files of a route with `http.upload`. Set by the `body` stage. */
   files: Upload | undefined
+  /** The request of a raw route. Set by the `body` stage. */
+  rawRequest: Request | undefined
   /** What the handler of a download or of server-sent events has returned. */
   streamed: unknown
   /** The input before validation. Set by the `body` stage. */
@@ -232,6 +234,7 @@ export function createRequestContext(
     admitted: undefined,
     upload: undefined,
     files: undefined,
+    rawRequest: undefined,
     streamed: undefined,
     rawInput: undefined,
     webhook: undefined,
@@ -260,7 +263,19 @@ export function operationContextOf(incoming: RequestContext): OperationContext {
   const onStaleRead = (ageMs: number): void => {
     incoming.degraded = worseDegradation(incoming.degraded, staleDegradation(ageMs))
   }
-  return { trace, deadline, criticality, userPriority, client, operation, caller, onStaleRead }
+  const onReceipts = (receipts: readonly string[]): void =>
+    incoming.positions.receipts.add(receipts)
+  return {
+    trace,
+    deadline,
+    criticality,
+    userPriority,
+    client,
+    operation,
+    caller,
+    onStaleRead,
+    onReceipts,
+  }
 }
 
 /** Runs `work` for the request's principal, with the deadline that the request has now. */

@@ -33,6 +33,15 @@ const ALWAYS_ALLOWED = [
   'baggage',
 ]
 
+const DOWNLOAD_HEADERS = [
+  'range',
+  'if-range',
+  'if-match',
+  'if-none-match',
+  'if-modified-since',
+  'if-unmodified-since',
+]
+
 /** The operations at one path, by method. */
 type Resource = ReadonlyMap<string, CallableOperation>
 
@@ -96,6 +105,8 @@ function respondToOptions(
   const declared = [...resource.values()].flatMap(({ http }) =>
     Object.values(http?.headers ?? {}).flatMap((name) => name ?? []),
   )
+  if ([...resource.values()].some(({ streaming }) => streaming?.kind === 'download'))
+    declared.push(...DOWNLOAD_HEADERS)
   return addHeaders(response, {
     ...granted,
     vary: 'origin',

@@ -11,7 +11,6 @@
 import { HoldfastError } from '../../../base/errors/index.ts'
 import type { Cors } from '../../../model/index.ts'
 import { header } from '../../protocol/headers.ts'
-import { hasOtherCookies } from '../receipts/cookies.ts'
 
 type Headers = Readonly<Record<string, string>>
 
@@ -46,7 +45,7 @@ function isTrusted(
 ): boolean {
   if (cors === undefined || origin === undefined) return false
   const hasCredentials =
-    hasOtherCookies(cookie) || /^(basic|digest|negotiate|ntlm) /i.test(authorization)
+    cookie !== undefined || /^(basic|digest|negotiate|ntlm) /i.test(authorization)
   if (hasCredentials && !cors.credentials) return false
   return cors.origins === '*' || cors.origins.includes(origin)
 }

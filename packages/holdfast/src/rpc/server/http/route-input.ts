@@ -28,6 +28,7 @@ import type { RequestContext, ServerContext } from '../types.ts'
 import { readCookie } from './cookies.ts'
 import { assertNotForged } from './csrf.ts'
 import { isForm, parseForm, parseQuery, type SentFields } from './form.ts'
+import { isOnRawRoute, toRequest } from './raw-route.ts'
 import { verifyWebhook } from './webhook.ts'
 
 /** The part of the deadline in which an upload must reach its first file. */
@@ -56,14 +57,23 @@ export function readRouteInput(
   assert(route.kind === 'operation' && route.operation.http !== undefined, 'the route is declared')
   const { input: schema, http } = route.operation
   const { headers } = incoming.unrestricted
+  const assertOwnOrigin = (): void =>
+    assertNotForged(request.method, headers, serviceContext.system.http.cors, () =>
+      authentication.trustedOrigins(),
+    )
+  if (isOnRawRoute(incoming)) {
+    // A public one must accept forms from other sites, such as the response of an identity provider.
+    if (serviceContext.service.authorize[route.operation.name] !== 'anyone') assertOwnOrigin()
+    return andThen(readBytes(request), (body) => {
+      incoming.rawRequest = toRequest(incoming, body)
+    })
+  }
   const queryAt = request.path.indexOf('?')
   const query = parseQuery(queryAt === -1 ? '' : request.path.slice(queryAt + 1))
   const envelope = { schema, http, query, params: route.params, headers }
   if (request.method === 'GET' || request.method === 'HEAD')
     return combine(envelope, undefined) ?? (kindOf(schema) === 'scalar' ? undefined : {})
-  assertNotForged(request.method, headers, serviceContext.system.http.cors, () =>
-    authentication.trustedOrigins(),
-  )
+  assertOwnOrigin()
   const { webhook, upload } = http
   if (upload !== undefined) {
     const isKeyed = route.operation.kind === 'command' && route.operation.keyed

@@ -9,13 +9,20 @@
  *   A3. No HTTP cache stores the response. A caller drops a receipt once it is applied, so its next
  *       request would match a response from before its write.
  */
-import { emittedAtMs, inboxIdOf, isPlaceholder, readerSuffix } from '../../../db/positions/index.ts'
+import {
+  emittedAtMs,
+  inboxIdOf,
+  isPlaceholder,
+  isUnknownWrites,
+  readerSuffix,
+} from '../../../db/positions/index.ts'
 import type { ServiceContext } from '../../../execution/context/index.ts'
 import { awaitsEvents, findEventDependents, REQUESTS_IN_FLIGHT_MAX } from '../../../model/index.ts'
 import { accountNameOf } from '../../../telemetry/index.ts'
 import { staleDegradation } from '../../protocol/degraded.ts'
 import { header } from '../../protocol/headers.ts'
-import { type Interceptor, operationOf, type RequestContext, type ServerContext } from '../types.ts'
+import { isSessionRead } from '../positions.ts'
+import type { Interceptor, RequestContext, ServerContext } from '../types.ts'
 import { InboxWatcher } from './inbox-watcher.ts'
 
 const WAITERS_MAX = REQUESTS_IN_FLIGHT_MAX / 4
@@ -42,11 +49,6 @@ export function awaitEvents({ serviceContext }: ServerContext): Interceptor | un
   }
 }
 
-function isSessionRead(incoming: RequestContext): boolean {
-  const operation = operationOf(incoming)
-  return operation.kind === 'query' && operation.freshness === 'read-your-writes'
-}
-
 class EventBarrier {
   readonly #context: ServiceContext
   readonly #suffix: string
@@ -64,11 +66,12 @@ class EventBarrier {
   async pass(incoming: RequestContext): Promise<undefined> {
     const { replicas, service, world } = this.#context
     const { positions } = incoming
-    const own = positions.receipts.all.filter((each) => each.endsWith(this.#suffix))
+    const own = positions.receipts.all.filter(
+      (each) => each.endsWith(this.#suffix) || isUnknownWrites(each),
+    )
     const applied = own.length === 0 ? [] : await this.#findApplied(incoming, own)
-    // The primary's position takes the place of the receipts. Cookies hold no position, so a caller
-    // without one may have dropped a receipt just now.
-    if (replicas !== undefined && (applied.length > 0 || !positions.token.has(service.name)))
+    // The primary's position takes the place of the receipts.
+    if (replicas !== undefined && applied.length > 0)
       await replicas.track(positions, async () => {})
     else if (applied.length > 0) positions.setLatest([service.name])
     positions.receipts.remove(applied)

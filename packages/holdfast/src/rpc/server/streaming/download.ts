@@ -1,20 +1,23 @@
 /**
  * Builds the response of a download, after its handler's transaction has ended.
  */
+import { hash } from 'node:crypto'
 import { HoldfastError } from '../../../base/errors/index.ts'
 import { Deadline } from '../../../base/time/index.ts'
 import type { TimedSignal } from '../../../base/world/index.ts'
 import {
+  type ByteRange,
   type Chunks,
   describeUnknownOption,
   type Download,
   type Streaming,
 } from '../../../model/index.ts'
 import { header } from '../../protocol/headers.ts'
-import type { Reply } from '../../protocol/problem-details.ts'
+import { problemReply, type Reply } from '../../protocol/problem-details.ts'
 import { runPreparePhase, toPrepareError } from '../prepare-phase.ts'
 import { type RequestContext, runForTransfer, type ServerContext } from '../types.ts'
 import { BodyStream } from './body-stream.ts'
+import { isNotModified, selectRange } from './conditional.ts'
 
 /** Larger chunks are split, so that a slow client is not mistaken for one that has stalled. */
 const CHUNK_BYTES_MAX = 262_144
@@ -29,7 +32,7 @@ export async function sendDownload(
   { contentType: declaredType, timeoutMs }: Extract<Streaming, { kind: 'download' }>,
   reply: Reply,
 ): Promise<Reply> {
-  const { body, fileName, ...given } = checkDownload(incoming.streamed)
+  const { body, fileName, lastModified, ...given } = checkDownload(incoming.streamed)
   const { contentType = declaredType ?? 'application/octet-stream' } = given
   const { size = typeof body === 'function' ? undefined : Buffer.byteLength(body) } = given
   if (!/^[\x20-\x7e]{3,255}$/.test(contentType)) throw invalidDownload('has an invalid contentType')
@@ -39,7 +42,24 @@ export async function sendDownload(
     'content-type': contentType,
   }
   if (fileName !== undefined) headers['content-disposition'] = formatAttachment(fileName)
-  if (size !== undefined) headers['content-length'] = String(size)
+  if (given.etag !== undefined) headers['etag'] = `"${given.etag}"`
+  if (typeof body !== 'function') headers['etag'] ??= `"${hash('sha256', body, 'base64url')}"`
+  if (lastModified !== undefined) {
+    headers['last-modified'] = lastModified.toUTCString()
+    // A cache would otherwise guess a lifetime from that date, and serve an old file without asking.
+    headers['cache-control'] ??= 'private, no-cache'
+  }
+  const { method, headers: sent } = incoming.unrestricted
+  const empty = { ...reply, headers, body: new Uint8Array() }
+  if ((method === 'GET' || method === 'HEAD') && isNotModified(sent, headers))
+    return { ...empty, status: 304 }
+  const range =
+    method === 'GET' && size !== undefined ? selectRange(sent, headers, size) : undefined
+  if (range === 'unsatisfiable') return unsatisfiableReply(incoming, size)
+  if (range !== undefined) headers['content-range'] = `bytes ${range.start}-${range.end}/${size}`
+  const length = range === undefined ? size : range.end - range.start + 1
+  if (length !== undefined)
+    Object.assign(headers, { 'content-length': String(length), 'accept-ranges': 'bytes' })
   else if (incoming.unrestricted.httpVersion === '1.0') throw unframedError()
   const request = {
     ...incoming,
@@ -49,13 +69,18 @@ export async function sendDownload(
   async function* open(timed: TimedSignal): AsyncGenerator<Uint8Array> {
     if (incoming.request.method === 'HEAD') return
     request.timed = timed
-    const handler = {
-      prepare: async (context: never) => (typeof body === 'function' ? body(context) : [body]),
-    }
+    let isRangeRead = false
+    const get = (): typeof range => ((isRangeRead = true), range)
+    const prepare = async (context: never): Promise<unknown> =>
+      typeof body === 'function' ? body(Object.defineProperty(context, 'range', { get })) : [body]
     // The prepare phase returns the result of `body`.
-    const chunks = (await runPreparePhase(server, request, handler)) as Chunks
+    const source = stopOnAbort(
+      (await runPreparePhase(server, request, { prepare })) as Chunks,
+      timed.signal,
+    )
+    const chunks = typeof range !== 'object' || isRangeRead ? source : slice(source, range)
     const isMisleading = (): boolean => isSentUnmarked && request.degraded !== undefined
-    for await (const bytes of toBytes(stopOnAbort(chunks, timed.signal), size)) {
+    for await (const bytes of toBytes(chunks, length)) {
       if (isMisleading()) break
       yield bytes
     }
@@ -67,7 +92,24 @@ export async function sendDownload(
   incoming.degraded = request.degraded
   if (request.degraded === undefined) isSentUnmarked = true
   else headers[header.degraded] = request.degraded
-  return { ...reply, headers, body: new Uint8Array(), stream }
+  return { ...empty, status: range === undefined ? reply.status : 206, stream }
+}
+
+async function* slice(chunks: Chunks, { start, end }: ByteRange): Chunks {
+  let offset = 0
+  for await (const chunk of chunks) {
+    const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
+    yield bytes.subarray(Math.max(0, start - offset), end + 1 - offset)
+    offset += bytes.length
+    if (offset > end) return
+  }
+}
+
+function unsatisfiableReply({ trace }: RequestContext, size: number | undefined): Reply {
+  const detail = `the range begins after the end of the file, which has ${size} bytes`
+  const reply = problemReply(new HoldfastError('HF_RANGE_UNSATISFIABLE', { detail }), trace.traceId)
+  reply.headers['content-range'] = `bytes */${size}`
+  return reply
 }
 
 /** An iterator cannot be stopped while it waits, so a silent stream would stay open. */
@@ -104,12 +146,19 @@ async function* toBytes(chunks: Chunks, size: number | undefined): AsyncGenerato
 
 function checkDownload(result: unknown): Download<never> {
   const download: Download<never> = Object(result)
-  const { body, size = 0 } = download
+  const { body, size = 0, etag = '', lastModified } = download
   if (typeof body !== 'function' && typeof body !== 'string' && !ArrayBuffer.isView(body))
     throw invalidDownload('needs a `body` that is text, bytes, or a function that returns a stream')
   if (!Number.isSafeInteger(size) || size < 0)
     throw invalidDownload('needs a `size` that is a number of bytes')
-  const unknown = describeUnknownOption(download, ['body', 'contentType', 'fileName', 'size'])
+  if (!/^[!#-~]{0,255}$/.test(etag))
+    throw invalidDownload(
+      'needs an `etag` of at most 255 ASCII characters, without quotes or spaces',
+    )
+  if (lastModified !== undefined && Number.isNaN(lastModified.getTime?.() ?? Number.NaN))
+    throw invalidDownload('needs a `lastModified` that is a valid Date')
+  const known = ['body', 'contentType', 'fileName', 'size', 'etag', 'lastModified']
+  const unknown = describeUnknownOption(download, known)
   if (unknown !== undefined) throw invalidDownload(`is invalid: ${unknown}`)
   return download
 }

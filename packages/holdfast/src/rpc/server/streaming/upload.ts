@@ -67,7 +67,11 @@ export class Upload {
     const bytesMax = isMultipart(type) ? uploadBodyBytesMax(this.options) : this.options.maxBytes
     if (Number(request.headers['content-length']) > bytesMax) throw this.#tooLargeError()
     const body = this.#readBody(request, bytesMax)
+    const { optional = false } = this.options
     if (!isMultipart(type)) {
+      // Otherwise the JSON of a client that has no file would be stored as one.
+      if (optional)
+        throw malformedError('the body must be multipart/form-data, also without a file')
       const contentType = type.replace(/;.*/, '').trim().toLowerCase()
       this.#startFile({ field: undefined, name: undefined, contentType, content: body })
       return decodeFormFields([])
@@ -79,15 +83,14 @@ export class Upload {
     const cancel = world.timers.after(timeoutMs, () =>
       this.stop(slowUploadError(`no file began within ${Math.round(timeoutMs)} ms`)),
     )
-    if ((await this.#nextFile(fields).finally(cancel)) === undefined)
+    if ((await this.#nextFile(fields).finally(cancel)) === undefined && !optional)
       throw malformedError('the form has no file')
     return decodeFormFields(fields)
   }
 
   /** Returns the members of the prepare phase. */
-  toContext(): UploadContext {
-    assert(this.#current !== undefined, 'an open upload has a file')
-    return { file: this.#current.file, files: this.#listFiles() }
+  toContext(): Omit<UploadContext, 'file'> & { readonly file: UploadedFile | undefined } {
+    return { file: this.#current?.file, files: this.#listFiles() }
   }
 
   /** Reads and checks whatever the handler has left. @throws the upload's failure (U2) */

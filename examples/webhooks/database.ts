@@ -1,0 +1,3 @@
+import { sql } from 'holdfast'
+
+export const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

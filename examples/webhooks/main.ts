@@ -1,0 +1,9 @@
+/**
+ * The entry point in production.
+ */
+import { serve } from 'holdfast/node'
+import { hooks } from './system.ts'
+
+const running = await serve(hooks)
+for (const signal of ['SIGTERM', 'SIGINT'] as const)
+  process.once(signal, () => void running.drain())

@@ -1,0 +1,81 @@
+/**
+ * Issues receipts for the events of a transaction that a read-your-writes query may wait for (ADR 0092).
+ */
+import { readerSuffix, toPlaceholder } from '../db/positions/index.ts'
+import { awaitsEvents, type EventEdge, type System } from '../model/index.ts'
+import { createLogger } from '../telemetry/index.ts'
+import type { ServiceContext } from './context/index.ts'
+import { inboxId } from './inbox-id.ts'
+import { createEventId, type OutboxChange } from './outbox/index.ts'
+
+/** Returns the receipts, and the events with the IDs that these name. */
+export function issueReceipts(
+  { service, system, world }: ServiceContext,
+  changes: readonly OutboxChange[],
+): { readonly events: readonly OutboxChange[]; readonly receipts: readonly string[] } {
+  const awaited = awaitedEdgesOf(system)
+  if (awaited.length === 0) return { events: changes, receipts: [] }
+  const issued = new Map<string, string>()
+  const events = changes.map((change) => {
+    if ('removedFrom' in change) return change
+    const { event, key, stored, due } = change
+    // Every event gets its timestamp here, so that the timestamps keep the order of emission.
+    const identity = stored ?? createEventId(world)
+    for (const edge of due === undefined ? awaited : []) {
+      if (edge.source !== service.name || !edge.events.includes(event)) continue
+      // The last of the events that block each other stands for all of them.
+      const isOrdered = key !== '' && !edge.nonBlockingEvents.includes(event)
+      issued.set(
+        `${edge.name} ${event} ${isOrdered ? key : identity.id}`,
+        receiptOf(edge, identity.id),
+      )
+    }
+    return { ...change, identity }
+  })
+  return { events, receipts: [...issued.values()] }
+}
+
+/** Returns placeholders for a command that has committed, but whose receipts were not stored. */
+export function issuePlaceholders({ service, system, world }: ServiceContext): readonly string[] {
+  return awaitedEdgesOf(system)
+    .filter(({ source }) => source === service.name)
+    .map((edge) => toPlaceholder(receiptOf(edge, createEventId(world).id)))
+}
+
+/** True if any read-your-writes query of the system waits for events. */
+export function usesReceipts(system: System): boolean {
+  return awaitedEdgesOf(system).length > 0
+}
+
+const reported = new WeakMap<System, Set<string>>()
+
+/** Warns once about each awaited event that a subscription emits, because no caller can get its receipt. */
+export function reportChainedEvents(
+  context: ServiceContext,
+  changes: readonly OutboxChange[],
+): void {
+  const { service, system } = context
+  for (const { source, target, events } of changes.length === 0 ? [] : awaitedEdgesOf(system))
+    for (const change of source === service.name ? changes : []) {
+      if ('removedFrom' in change || !events.includes(change.event)) continue
+      const message = `A subscription emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
+      const known = reported.get(system) ?? new Set()
+      if (!known.has(message)) createLogger(context).warn(message)
+      reported.set(system, known.add(message))
+    }
+}
+
+function receiptOf({ name, target }: EventEdge, eventId: string): string {
+  return inboxId(`event:${name}`, eventId) + readerSuffix(target)
+}
+
+const edgesBySystem = new WeakMap<System, readonly EventEdge[]>()
+
+function awaitedEdgesOf(system: System): readonly EventEdge[] {
+  const known = edgesBySystem.get(system)
+  if (known !== undefined) return known
+  const readers = new Set(system.services.filter(awaitsEvents).map(({ name }) => name))
+  const edges = system.eventEdges.filter(({ target }) => readers.has(target))
+  edgesBySystem.set(system, edges)
+  return edges
+}

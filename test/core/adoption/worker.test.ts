@@ -1,0 +1,117 @@
+/**
+ * Jobs, workflows and schedules as a library, on the application's own database.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { contract, job, schedule, service, sql, system, workflow } from 'holdfast'
+import { fromDrizzle } from 'holdfast/drizzle'
+import { fromKysely } from 'holdfast/kysely'
+import { fromPg, jobsIn, startWorker, workflowsIn } from 'holdfast/node'
+import { Kysely, PostgresDialect } from 'kysely'
+import pg from 'pg'
+import { z } from 'zod'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { start } from './support.ts'
+
+const INSERT = 'insert into mail values ($1)'
+const environment = { HOLDFAST_LOG_OUTPUT: 'none' }
+
+const welcome = job({
+  name: 'welcome',
+  input: z.string(),
+  run: ({ input, complete }) => complete(({ tx }) => tx.defer(INSERT, [input])),
+})
+
+const trial = workflow({
+  name: 'trial',
+  input: z.string(),
+  id: (user) => user,
+  events: { paid: z.int() },
+  async run(w, user) {
+    const cents = await w.wait('payment', 'paid', { timeout: '1d' })
+    await w.transaction('thank', ({ tx }) => tx.defer(INSERT, [`${user} paid ${cents}`]))
+  },
+})
+
+async function openApplication() {
+  const url = await freshPostgresUrl()
+  const pool = new pg.Pool({ connectionString: url })
+  await pool.query('create table mail (text text)')
+  const waitForMail = async (...wanted: string[]): Promise<void> => {
+    const read = async () =>
+      (await pool.query('table mail order by 1')).rows.map(({ text }) => text)
+    for (let polls = 0; polls < 600 && (await read()).length < wanted.length; polls += 1)
+      await sleep(50)
+    assert.deepEqual(await read(), wanted)
+  }
+  return { url, pool, waitForMail, [Symbol.asyncDispose]: () => pool.end() }
+}
+
+test("work commits and rolls back with the application's own transactions", async (t) => {
+  await using app = await openApplication()
+  const { pool } = app
+  const ports = () => process.getActiveResourcesInfo().filter((each) => each === 'TCPServerWrap')
+  const before = ports()
+  const worker = await startWorker({ pool, environment, jobs: [welcome], workflows: [trial] })
+  t.after(() => worker.drain())
+  assert.deepEqual(ports(), before)
+
+  const client = await pool.connect()
+  for (const end of ['rollback', 'commit']) {
+    await client.query('begin')
+    await jobsIn(fromPg(client)).enqueue(welcome, `pg ${end}`)
+    await workflowsIn(fromPg(client)).start(trial, end)
+    await client.query(end)
+  }
+  client.release()
+  await new Kysely({ dialect: new PostgresDialect({ pool }) })
+    .transaction()
+    .execute((tx) => jobsIn(fromKysely(tx)).enqueue(welcome, 'kysely'))
+  await drizzle(pool).transaction((tx) => jobsIn(fromDrizzle(tx)).enqueue(welcome, 'drizzle'))
+  await worker.workflows.send(trial, 'commit', 'paid', 5)
+
+  await app.waitForMail('commit paid 5', 'drizzle', 'kysely', 'pg commit')
+  assert.equal(await worker.workflows.get(trial, 'rollback'), undefined)
+  const { rows } = await pool.query(
+    `select nspname from pg_namespace where nspname !~ '^(pg_|info)'`,
+  )
+  assert.deepEqual(new Set(rows.map(({ nspname }) => nspname)), new Set(['hf', 'public']))
+})
+
+test('a service takes over the waiting work of a worker, and cannot leave it behind', async () => {
+  await using app = await openApplication()
+  const declared = { jobs: [welcome], workflows: [trial] }
+  const nightly = schedule('nightly', { cron: '0 3 * * *' }, () => {})
+  const worker = await startWorker({
+    pool: app.pool,
+    environment,
+    ...declared,
+    schedules: [nightly],
+  })
+  await worker.workflows.start(trial, 'ada')
+  await worker.drain()
+  const client = await app.pool.connect()
+  await client.query('begin')
+  await jobsIn(fromPg(client)).enqueue(welcome, 'waiting')
+  await workflowsIn(fromPg(client)).send(trial, 'ada', 'paid', 7)
+  await client.query('commit').finally(() => client.release())
+  const startWith = (database: ReturnType<typeof sql>) => {
+    const users = service(contract('users', {}), database, { ...declared, handlers: {} })
+    return start(system('shop', { services: [users] }), { DATABASE_URL: app.url })
+  }
+
+  await assert.rejects(startWith(sql()), /leave its waiting work behind/)
+  await using _ = await startWith(sql({ schemaName: 'public' }))
+  await app.waitForMail('ada paid 7', 'waiting')
+})
+
+test('a missing database or worker gives an error that says what to do', async () => {
+  await using app = await openApplication()
+  await assert.rejects(startWorker({ environment, jobs: [welcome] }), /DATABASE_URL/)
+  await assert.rejects(
+    drizzle(app.pool).transaction((tx) => jobsIn(fromDrizzle(tx)).enqueue(welcome, 'early')),
+    /startWorker/,
+  )
+})
