@@ -15,7 +15,7 @@ async function start() {
     return new Response(null, { status: host === 'down' ? 503 : 204 })
   }
   const app = await startTestSystem(hooks, {
-    environment: { BETTER_AUTH_SECRET: 's'.repeat(32), BETTER_AUTH_URL: 'http://localhost' },
+    environment: { BETTER_AUTH_SECRET: crypto.randomUUID(), BETTER_AUTH_URL: 'http://localhost' },
     overrides: [override(endpoints, () => respond)],
     allow: { errors: [{ operation: 'webhooks#deliver', error: /503/ }] },
   })

@@ -17,6 +17,7 @@ test('a Holdfast service passes every rule, but not under the identity of anothe
   const environment = {
     ...tls,
     PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
     DATABASE_URL: await freshPostgresUrl(),
     HOLDFAST_LOG_OUTPUT: 'none',
   }

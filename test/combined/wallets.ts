@@ -146,7 +146,7 @@ function countReminder(tx: HandlerExecutor, id: string): void {
   )
 }
 
-const tick = schedule<typeof wallets, HandlerExecutor>(
+const tick = schedule<typeof wallets>(
   'tick',
   { cron: '*/2 * * * * *', timeout: '3s' },
   async ({ tx, slot }) => {

@@ -41,7 +41,7 @@ test('a draining instance refuses new connections while it completes in-flight r
     handlers: { sell: blockingHandler },
   })
   await linkTemplate(folder)
-  const environment = { PORT: '0', HOLDFAST_DIR: folder }
+  const environment = { PORT: '0', HOLDFAST_INTERNAL_HOST: '127.0.0.1', HOLDFAST_DIR: folder }
   const running = await serve(system('till', { services: [tillService] }), {
     environment,
     access: 'audit',
@@ -91,7 +91,7 @@ test('a request in flight can still call another service of the draining process
   const services = [service(bank, database, { handlers: { charge: () => {} } }), tillService]
   await linkTemplate(folder)
   const running = await serve(system('shop', { services }), {
-    environment: { PORT: '0', HOLDFAST_DIR: folder },
+    environment: { PORT: '0', HOLDFAST_INTERNAL_HOST: '127.0.0.1', HOLDFAST_DIR: folder },
     access: 'audit',
     onTelemetry: (event) => {
       if (event.type === 'lifecycle' && event.phase === 'draining') isDraining.resolve()

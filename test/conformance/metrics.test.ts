@@ -24,7 +24,12 @@ async function start(
   variables: Readonly<Record<string, string>>,
   onTelemetry: TelemetryListener = () => {},
 ): Promise<RunningSystem & AsyncDisposable> {
-  const environment = { PORT: '0', DATABASE_URL: await freshPostgresUrl(), ...variables }
+  const environment = {
+    PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
+    DATABASE_URL: await freshPostgresUrl(),
+    ...variables,
+  }
   const running = await serve(notebook, { environment, onTelemetry })
   return { ...running, [Symbol.asyncDispose]: async () => running.drain() }
 }

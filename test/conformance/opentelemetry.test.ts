@@ -56,6 +56,7 @@ async function start(variables: Readonly<Record<string, string>> = {}) {
   const running = await serve(pair, {
     environment: {
       PORT: '0',
+      HOLDFAST_INTERNAL_HOST: '127.0.0.1',
       HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
       DATABASE_URL: await freshPostgresUrl(),
       ...variables,
@@ -224,6 +225,7 @@ test('in production, handlers and the framework write JSON lines without any set
     HOLDFAST_RELEASE: 'v7',
     HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
     DATABASE_URL: await freshPostgresUrl(),
   }
   const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]

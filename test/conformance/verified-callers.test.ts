@@ -65,6 +65,7 @@ test('with development certificates, only an edge or the producer has an effect'
     NODE_ENV: 'production',
     HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
     DATABASE_URL_ORDERS: await freshPostgresUrl(),
     DATABASE_URL_PAYMENTS: paymentsUrl,
     DATABASE_URL_LEDGER: ledgerUrl,

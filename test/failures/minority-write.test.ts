@@ -12,7 +12,12 @@ import { setStandbyNames, untilReplicating } from '../support/replication.ts'
 import { callVault, readReadiness } from '../support/vault/client.ts'
 import { createVault } from '../support/vault/vault.ts'
 
-const ONLY_VAULT = { PORT: '0', HOLDFAST_SERVICES: 'vault', HOLDFAST_ACCESS: 'audit' }
+const ONLY_VAULT = {
+  PORT: '0',
+  HOLDFAST_INTERNAL_HOST: '127.0.0.1',
+  HOLDFAST_SERVICES: 'vault',
+  HOLDFAST_ACCESS: 'audit',
+}
 
 const start = (durability: Durability, environment: Record<string, string>) =>
   serve(createVault(durability), { environment: { ...ONLY_VAULT, ...environment } })

@@ -54,7 +54,12 @@ function forge(id: string): readonly RawRequest[] {
 
 async function start(settings: Readonly<Record<string, string>>) {
   handled.length = 0
-  const environment = { ...settings, PORT: '0', DATABASE_URL: await freshPostgresUrl() }
+  const environment = {
+    ...settings,
+    PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
+    DATABASE_URL: await freshPostgresUrl(),
+  }
   const [callers, alerts]: [string[], string[]] = [[], []]
   const running = await serve(shop, {
     environment: { ...environment, NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' },

@@ -47,7 +47,7 @@ export const scheduleMutants: readonly Mutant[] = [
     description: 'two schedules share the idempotency keys of a slot',
     patches: [
       patch('schedule-store.ts', 'deriveKey(service, name,', 'deriveKey(service,'),
-      patch('attempt.ts', 'job:${jobOperation(job)}', 'job'),
+      patch('attempt.ts', 'job:${jobOperation(serviceContext.service.name, job)}', 'job'),
     ],
     killedBy: {
       file: SIMULATION,

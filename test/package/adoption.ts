@@ -39,6 +39,21 @@ export async function checkFirstJob(): Promise<void> {
   }
 }
 
+const order = async (at: number, orderId: string): Promise<void> => {
+  const placed = await post(`http://localhost:${at}/orders`, {
+    orderId,
+    sku: 'mug',
+    quantity: 1,
+  })
+  assert.ok(placed.ok, await placed.text())
+  await eventually(async () =>
+    assert.match(
+      await (await fetch(`http://localhost:${at}/orders/${orderId}`)).text(),
+      /confirmed/,
+    ),
+  )
+}
+
 /** Deploys the template twice, with both instances busy, and stops each with SIGTERM. */
 export async function checkDeployment(project: Project): Promise<void> {
   await using server = await startManagedPostgres()
@@ -57,21 +72,6 @@ export async function checkDeployment(project: Project): Promise<void> {
     await eventually(async () => assert.ok((await fetch(`http://localhost:${at}/readyz`)).ok))
     return instance
   }
-  const order = async (at: number, orderId: string): Promise<void> => {
-    const placed = await post(`http://localhost:${at}/orders`, {
-      orderId,
-      sku: 'mug',
-      quantity: 1,
-    })
-    assert.ok(placed.ok, await placed.text())
-    await eventually(async () =>
-      assert.match(
-        await (await fetch(`http://localhost:${at}/orders/${orderId}`)).text(),
-        /confirmed/,
-      ),
-    )
-  }
-
   await using previous = await deploy(port)
   await order(port, 'first')
   await using next = await deploy(port + 1)

@@ -33,7 +33,11 @@ export interface ValueSystem extends AsyncDisposable {
 export async function startServices(...services: readonly Service[]): Promise<ValueSystem> {
   const failures: string[] = []
   const running = await serve(system('values', { services }), {
-    environment: { PORT: '0', DATABASE_URL: await freshPostgresUrl() },
+    environment: {
+      PORT: '0',
+      HOLDFAST_INTERNAL_HOST: '127.0.0.1',
+      DATABASE_URL: await freshPostgresUrl(),
+    },
     access: 'audit',
     onTelemetry: (event) => {
       if (event.type === 'error') failures.push(messagesOf(event.error))

@@ -12,11 +12,11 @@ type Item = DefaultTheme.SidebarItem
 const GUIDES: Readonly<Record<string, readonly string[]>> = {
   'Get started': inFolder(
     'start',
-    'install tutorial development concepts market comparison limitations',
+    'install tutorial library from-other-queues development concepts market comparison limitations',
   ),
   Build: inFolder(
     'build',
-    'services http-api files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services openapi-import other-languages serialization',
+    'services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services customer-urls openapi-import other-languages serialization',
   ),
   Test: inFolder(
     'test',

@@ -88,7 +88,12 @@ for (const engine of engines) {
       stack.defer(() => rmSync(directory, { recursive: true, force: true }))
       if (engine === pglite) await linkTemplate(directory)
       const database = engine === pglite ? {} : { DATABASE_URL: await freshPostgresUrl() }
-      const settings = { PORT: '0', HOLDFAST_DIR: directory, HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' }
+      const settings = {
+        PORT: '0',
+        HOLDFAST_INTERNAL_HOST: '127.0.0.1',
+        HOLDFAST_DIR: directory,
+        HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+      }
       const running = await serve(notesSystem(), {
         environment: { ...settings, ...database, ...secretVariables },
       })

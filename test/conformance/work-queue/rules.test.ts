@@ -594,14 +594,14 @@ function crashes(open: Open, { table }: Driver): void {
 
 function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
   if (!hasJobFeatures)
-    test('after 25 seconds, an item is handed over, and uses no attempt', async () => {
+    test('after 5 seconds, an item is handed over, and uses no attempt', async () => {
       await using rig = await open({
         retry: [],
         run: ({ useSignal }) => once(useSignal(), 'abort').then(() => logging('cut short')),
       })
       await rig.enqueue('a')
       await rig.drain()
-      await rig.time.advance(8 * SECOND, 3)
+      await rig.time.advance(4 * SECOND)
       await rig.assertItem('a', 'running')
       await rig.time.advance(SECOND)
       await rig.assertItem('a', 'ready', { failures: 0, crashes: 0 })
@@ -610,7 +610,7 @@ function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
     })
 
   if (hasJobFeatures)
-    test('after 25 seconds, an item is handed over with its checkpoint, and uses no attempt', async () => {
+    test('after 5 seconds, an item is handed over with its checkpoint, and uses no attempt', async () => {
       await using rig = await open({
         retry: [],
         async run({ label, checkpoint, saveCheckpoint, useSignal }) {
@@ -624,7 +624,7 @@ function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
       await rig.enqueue('a')
       await rig.drain()
       await rig.enqueue('new')
-      await rig.time.advance(8 * SECOND, 3)
+      await rig.time.advance(4 * SECOND)
       await rig.assertItem('a', 'running')
       await rig.time.advance(SECOND)
       await rig.assertItem('a', 'ready', { failures: 0, crashes: 0 })

@@ -170,8 +170,9 @@ test('a raw route needs a rule and a path of its own, and a proxy forwards all o
   assert.match(generateNginxRoutes(app), /location ~ \^\/open\/\.\*\$ /)
 })
 
+const post = async (headers = {}) => (await send('/count', { method: 'POST', headers })).json()
+
 test('an optional key deduplicates only the requests that have one', async () => {
-  const post = async (headers = {}) => (await send('/count', { method: 'POST', headers })).json()
   const key = { 'idempotency-key': 'k' }
   assert.deepEqual([await post(), await post(), await post(key), await post(key)], [1, 2, 3, 3])
   assert.deepEqual(await post({ 'idempotency-key': '' }), { error: 'HF_IDEMPOTENCY_KEY_MISSING' })

@@ -75,10 +75,10 @@ for (const engine of engines) {
     if (engine.name === 'postgres') return { DATABASE_URL: await freshPostgresUrl() }
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-data-'))
     process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
-    return { HOLDFAST_DATA_DIR: folder }
+    return { HOLDFAST_DIR: folder }
   }
 
-  test(`${engine.name}: Drizzle in a handler behaves as it does on node-postgres`, async () => {
+  test(`${engine.name}: Drizzle in a handler behaves as it does on node-postgres`, async (t) => {
     let seen: unknown[] = []
     const declared = service(shop, database, {
       authorize: { run: 'anyone' },
@@ -91,10 +91,8 @@ for (const engine of engines) {
     if (engine.name !== 'postgres') return
     const pool = new pg.Pool({ connectionString: await freshPostgresUrl() })
     await pool.query(TABLE)
-    assert.deepEqual(
-      await probe(connect(pool, { casing: 'snake_case' })).finally(() => pool.end()),
-      EXPECTED,
-    )
+    t.after(() => pool.end())
+    assert.deepEqual(await probe(connect(pool, { casing: 'snake_case' })), EXPECTED)
   })
 
   test(`${engine.name}: a library uses the borrowed pool from its first moment`, async () => {

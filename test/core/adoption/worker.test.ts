@@ -30,18 +30,20 @@ const trial = workflow({
   id: (user) => user,
   events: { paid: z.int() },
   async run(w, user) {
-    const cents = await w.wait('payment', 'paid', { timeout: '1d' })
-    await w.transaction('thank', ({ tx }) => tx.defer(INSERT, [`${user} paid ${cents}`]))
+    const event = await w.wait('payment', 'paid', { timeout: '1d' })
+    await w.transaction('thank', ({ tx }) => tx.defer(INSERT, [`${user} paid ${event?.payload}`]))
   },
 })
+
+const ports = () => process.getActiveResourcesInfo().filter((each) => each === 'TCPServerWrap')
 
 async function openApplication() {
   const url = await freshPostgresUrl()
   const pool = new pg.Pool({ connectionString: url })
   await pool.query('create table mail (text text)')
+  const read = async () => (await pool.query('table mail order by 1')).rows.map(({ text }) => text)
+
   const waitForMail = async (...wanted: string[]): Promise<void> => {
-    const read = async () =>
-      (await pool.query('table mail order by 1')).rows.map(({ text }) => text)
     for (let polls = 0; polls < 600 && (await read()).length < wanted.length; polls += 1)
       await sleep(50)
     assert.deepEqual(await read(), wanted)
@@ -52,7 +54,6 @@ async function openApplication() {
 test("work commits and rolls back with the application's own transactions", async (t) => {
   await using app = await openApplication()
   const { pool } = app
-  const ports = () => process.getActiveResourcesInfo().filter((each) => each === 'TCPServerWrap')
   const before = ports()
   const worker = await startWorker({ pool, environment, jobs: [welcome], workflows: [trial] })
   t.after(() => worker.drain())
@@ -109,9 +110,9 @@ test('a service takes over the waiting work of a worker, and cannot leave it beh
 
 test('a missing database or worker gives an error that says what to do', async () => {
   await using app = await openApplication()
-  await assert.rejects(startWorker({ environment, jobs: [welcome] }), /DATABASE_URL/)
+  await assert.rejects(startWorker({ environment, jobs: [welcome] }), { fix: /DATABASE_URL/ })
   await assert.rejects(
     drizzle(app.pool).transaction((tx) => jobsIn(fromDrizzle(tx)).enqueue(welcome, 'early')),
-    /startWorker/,
+    { fix: /startWorker/ },
   )
 })

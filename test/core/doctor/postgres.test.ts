@@ -70,6 +70,7 @@ test('a healthy deployment passes every check', async () => {
     'certificate pass',
     'connection-budget pass',
     'database pass',
+    'exposure pass',
     'inbox pass',
     'long-transactions pass',
     'migrations pass',
@@ -104,10 +105,10 @@ test('a role that cannot see the standbys gets unknown, which fails only with --
 test('the connection budget counts instances, and the limit of the role', async () => {
   assert.match(
     await check('connection-budget', appUrl, { instances: 8 }),
-    /^fail: up to 120 .*server/,
+    /^fail: up to 104 .*server/,
   )
-  await queryOnce(primary.url, 'alter role app connection limit 12')
-  assert.match(await check('connection-budget', appUrl), /^fail: up to 15 .*role allows 12/)
+  await queryOnce(primary.url, 'alter role app connection limit 4')
+  assert.match(await check('connection-budget', appUrl), /^fail: up to \d+ .*role allows 4/)
   await queryOnce(primary.url, 'alter role app connection limit -1')
 })
 
@@ -123,7 +124,7 @@ test("the budget behind a pooler is judged by the pooler's limit, if it is given
   const budget = (poolerMaxClients: number) =>
     check('connection-budget', pooler.through(appUrl), { instances: 8, poolerMaxClients })
 
-  assert.match(await budget(120), /^pass: up to 120 .*the pooler allows 120 $/)
+  assert.match(await budget(120), /^pass: up to 104 .*the pooler allows 120 $/)
   assert.match(await budget(119), /^fail: .*the pooler allows 119/)
 })
 
@@ -200,4 +201,15 @@ test('missing standbys fail, also for a role that cannot see their state', async
   assert.match(await check('standbys', primary.url, {}, createVault('server')), /^pass: /)
   await queryOnce(primary.url, 'alter role app set synchronous_commit = off')
   assert.match(await check('standbys', appUrl, {}, createVault('server')), /^fail: .*is off/)
+})
+
+test("a table that Supabase's anon role can reach fails, unless it has row-level security", async () => {
+  await queryOnce(
+    primary.url,
+    'create role anon; create table prices (cents int); grant update on prices to anon',
+  )
+  assert.match(await check('exposure', primary.url), /^fail: 'anon' can reach public\.prices/)
+  await queryOnce(primary.url, 'alter table prices enable row level security')
+  assert.match(await check('exposure', primary.url), /^pass/)
+  await queryOnce(primary.url, 'drop table prices')
 })

@@ -74,7 +74,7 @@ test('a client that pauses before or within its file is too slow', async () => {
   }
 })
 
-test('a tenant that has all slots keeps nobody out, and a shutdown stops the rest after 10 s', async () => {
+test('a tenant that has all slots keeps nobody out, and a shutdown stops the rest after 5 s', async () => {
   const world = new ManualWorld()
   const transfers = new Transfers(world.timers)
   const stopped: string[] = []
@@ -87,7 +87,7 @@ test('a tenant that has all slots keeps nobody out, and a shutdown stops the res
   assert.throws(() => enter('greedy'), { code: 'HF_OVERLOADED' })
   void transfers.drain()
   assert.throws(() => enter('late'), { code: 'HF_DRAINING' })
-  await world.advance(9_999)
+  await world.advance(4_999)
   assert.deepEqual(stopped, ['greedy HF_OVERLOADED'])
   await world.advance(1)
   assert.equal(stopped.at(-1), 'modest HF_DRAINING')

@@ -174,6 +174,7 @@ export interface Work {
 /** How an instance of `trips` differs from the default. */
 export interface InstanceOptions {
   readonly world?: Partial<World>
+  readonly shutdownGraceMs?: number
   readonly db?: DatabaseDeclaration
   /** Replaces the large pool that the instances share. */
   readonly pool?: ConnectionPool
@@ -264,7 +265,7 @@ export class WorkflowRig implements AsyncDisposable {
     declared: Service,
     services: readonly Service[],
     pool: ConnectionPool,
-    { world, wrap = (connection) => connection }: InstanceOptions = {},
+    { world, shutdownGraceMs, wrap = (connection) => connection }: InstanceOptions = {},
   ): Promise<ServiceHost> {
     const acquire = async (ms: number): Promise<Connection> => wrap(await pool.acquire(ms))
     const host = assembleHost({
@@ -274,6 +275,7 @@ export class WorkflowRig implements AsyncDisposable {
       // Several instances share the pool, so none of them owns it.
       connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
+      shutdownGraceMs,
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (each) => {
         this.telemetry.push(each)

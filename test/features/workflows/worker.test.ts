@@ -224,13 +224,20 @@ describe('the worker', { concurrency: 3 }, () => {
     test(`shutdown releases a run whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       using call = rig.hold('reserve')
+      const GRACE_MS = 25_000
       let isDraining = false
       const graceMs = endsInTime ? 60_000 : 0
       const timers: Timers = {
         after: (ms, run) =>
-          nodeTimers.after(isDraining && ms > 20_000 && ms <= 25_000 ? graceMs : ms, run),
+          nodeTimers.after(
+            isDraining && ms > GRACE_MS - 5_000 && ms <= GRACE_MS ? graceMs : ms,
+            run,
+          ),
       }
-      const instance = await rig.addInstance([twoCalls], { world: { timers } })
+      const instance = await rig.addInstance([twoCalls], {
+        world: { timers },
+        shutdownGraceMs: GRACE_MS,
+      })
       await rig.start(twoCalls, { id: 't1' }, instance)
       await call.reached
       isDraining = true

@@ -33,6 +33,7 @@ export class Deployment {
     return new Deployment(name, {
       SHOP: name,
       PORT: '0',
+      HOLDFAST_INTERNAL_HOST: '127.0.0.1',
       HOLDFAST_LOG_LEVEL: process.env['TEST_LOGS'] ? 'warn' : 'error',
       HOLDFAST_KAFKA_URL: url,
       HOLDFAST_KAFKA_REPLICAS: String(replicas),

@@ -37,6 +37,7 @@ export async function startRegisters(
   const running = await serve(createRegisters(variant), {
     environment: {
       PORT: '0',
+      HOLDFAST_INTERNAL_HOST: '127.0.0.1',
       HOLDFAST_ACCESS: 'audit',
       HOLDFAST_LOG_LEVEL: 'error',
       HOLDFAST_SERVICES: frontUrl === undefined ? 'store' : 'store,front',

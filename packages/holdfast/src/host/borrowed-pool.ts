@@ -16,7 +16,13 @@ import {
   toPgQuery,
   type TransactionOptions,
 } from '../db/index.ts'
-import type { PgPool, PgQuery, SqlExecutor } from '../model/index.ts'
+import {
+  invalidDeclaration,
+  type PgPool,
+  type PgQuery,
+  type Service,
+  type SqlExecutor,
+} from '../model/index.ts'
 
 const TRANSACTION_MS = 30_000
 
@@ -29,14 +35,21 @@ interface OpenTransaction {
   end(isCommit: boolean): Promise<void>
 }
 
+/** Returns the pool of a service. `open` resolves when its database is migrated. */
+export function borrowPool({ name, db }: Service, open: () => Promise<Database>): PgPool {
+  return new BorrowedPool(async () => {
+    if (db.sharding === undefined) return open()
+    throw invalidDeclaration(`service '${name}'`, 'a sharded database has no `pool`')
+  })
+}
+
 /** Drizzle recognizes a pool by the name of its class. */
-export class BorrowedPool implements PgPool {
+class BorrowedPool implements PgPool {
   readonly query: PgQuery
   readonly options = {}
   readonly #open: () => Promise<Database>
   readonly #single: RunStatement
 
-  /** `open` resolves when the database is migrated. */
   constructor(open: () => Promise<Database>) {
     this.#open = open
     this.#single = async (text, params, rowMode) =>

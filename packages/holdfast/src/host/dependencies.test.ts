@@ -17,7 +17,7 @@ import {
   system,
 } from '../model/index.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
-import { BorrowedPool } from './borrowed-pool.ts'
+import { borrowPool } from './borrowed-pool.ts'
 import {
   checkConfigurations,
   checkOverrides,
@@ -31,7 +31,7 @@ function declare(dependencies: readonly Dependency[], name = 'shop'): Service {
   return service(contract(name, {}), db, { dependencies, handlers: {} })
 }
 
-const pool = new BorrowedPool(() => Promise.reject(new Error('no database')))
+const pool = borrowPool(declare([]), () => Promise.reject(new Error('no database')))
 
 function create(dependencies: readonly Dependency[], sources: DependencySources = {}) {
   const world = new ManualWorld()

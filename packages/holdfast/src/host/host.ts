@@ -18,8 +18,7 @@ import { createBroker, httpPush, withSendSpans } from '../events/index.ts'
 import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import type { ServiceSnapshot } from './metrics/index.ts'
-import { invalidDeclaration } from '../model/index.ts'
-import { BorrowedPool } from './borrowed-pool.ts'
+import { borrowPool } from './borrowed-pool.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
 import type { Use } from '../model/index.ts'
@@ -127,20 +126,12 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   const { service, system, world, migrations } = options
   let preparing: Promise<MigrateResult> | undefined
   const prepare = (): Promise<MigrateResult> => (preparing ??= databases.prepare())
-  const pool = new BorrowedPool(async () => {
-    if (service.db.sharding !== undefined)
-      throw invalidDeclaration(`service '${service.name}'`, 'a sharded database has no `pool`')
-    await prepare()
-    return databases.first.context.database
-  })
+  const pool = borrowPool(service, () => prepare().then(() => serviceContext.database))
   const dependencies = new ServiceDependencies(service, world.timers, options, pool)
+  const { shutdownGraceMs = SHUTDOWN_GRACE_MS.fallback } = options
   const shutdown: { deadline?: Deadline } = {}
-  const beginShutdown = (): void => {
-    shutdown.deadline ??= Deadline.in(
-      world.clock,
-      options.shutdownGraceMs ?? SHUTDOWN_GRACE_MS.fallback,
-    )
-  }
+  const beginShutdown = (): unknown =>
+    (shutdown.deadline ??= Deadline.in(world.clock, shutdownGraceMs))
   const databases: ServiceDatabases = openDatabases(
     options,
     { ...parts, shutdown },

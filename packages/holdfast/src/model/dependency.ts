@@ -38,7 +38,7 @@ export interface PgQuery {
     params?: readonly unknown[],
   ): Promise<PgResult<Row>>
   /** Kysely's type of a pool requires this form. It rejects. */
-  <Cursor extends { close(): unknown }>(cursor: Cursor): never
+  (cursor: { close(): unknown }): never
 }
 
 /** The part of a pool of node-postgres that libraries use. `end` does nothing. */

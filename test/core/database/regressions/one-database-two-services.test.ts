@@ -117,16 +117,12 @@ test("the application's own transaction cannot write to the tables of another se
   await client.connect()
   t.after(() => client.end())
   const tx = fromPg(client)
-  const refused = { code: 'HF_DB_SHARED', fix: /search_path/ }
 
   await client.query('begin')
   await runOnce(tx, 'a', async () => null)
-  await assert.rejects(outbox(orders, shop).placed(tx, { id: 'a' }), refused)
-  await assert.rejects(workflowsIn(tx).start(confirmation, { id: 'a' }), refused)
-  await assert.rejects(workflowsIn(tx).get(confirmation, 'a'), refused)
-  await client.query('set local search_path = orders')
-  await outbox(orders, shop).placed(fromPg(client), { id: 'a' })
+  await outbox(orders, shop).placed(tx, { id: 'a' })
 
+  assert.equal((await client.query(`select where to_regclass('hf.outbox') is null`)).rowCount, 1)
   assert.equal((await client.query('table hf_orders.outbox')).rowCount, 1)
 })
 
@@ -201,7 +197,9 @@ test('a changed search path never leads to empty tables or to those of another c
   await claim(url, 'orders')
   await claim(inSchema(other, 'app'), 'orders')
 
-  await claim(inSchema(url, 'app,public'), 'orders')
+  await assert.rejects(claim(inSchema(url, 'app,public'), 'orders'), {
+    message: /search_path does not begin with public/,
+  })
 
   assert.deepEqual(await queryOnce(url, `select where to_regnamespace('hf_app') is not null`), [])
   await assert.rejects(claim(inSchema(url, 'app'), 'orders'), { code: 'HF_DB_SHARED' })
@@ -219,6 +217,6 @@ test('a missing privilege is reported with the way to get it', async () => {
   })
   await assert.rejects(startShop({}, { environment: { DATABASE_URL: urls.orders } }), {
     code: 'HF_CONFIG_INVALID',
-    fix: /give each a schema and set DATABASE_URL_<SERVICE>/,
+    fix: /create schema hf_orders authorization orders_/,
   })
 })

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { drizzle } from 'drizzle-orm/node-postgres'
-import { migrate as migrateWithDrizzle } from 'drizzle-orm/node-postgres/migrator'
+import { drizzle } from 'drizzle-orm/pg-proxy'
+import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
 import { connectPostgres, serve } from 'holdfast/node'
 import {
   type Database,

@@ -37,7 +37,7 @@ const SESSION_STATE = `
 const CLEAN = [{ prepared: 0, channels: 0, locks: 0, settings: [], role: 'postgres', tenant: '' }]
 
 for (const mode of ['session', 'transaction'] as const) {
-  test(`${mode} mode: two instances create their databases, migrate and process orders`, async () => {
+  test(`${mode} mode: two instances create their schemas, migrate and process orders`, async () => {
     const url = await freshPostgresUrl()
     await using pooler = await startPgBouncer([url], mode, ['default_pool_size = 40'])
     const start = () => startShop({}, { environment: { DATABASE_URL: pooler.through(url) } })
@@ -48,7 +48,7 @@ for (const mode of ['session', 'transaction'] as const) {
 
     await Promise.all(ids.map((id, index) => place(index % 2 === 0 ? one : other, id)))
 
-    const urls = { orders: `${url}_orders`, ledger: `${url}_ledger` }
+    const urls = inSchemas(url)
     await Promise.all(ids.map((id) => waitForOrder(urls, id)))
     assert.equal((await queryOnce(urls.ledger, 'select from lines')).length, ids.length)
     assert.equal(await detectPoolerMode({ url: pooler.through(url) }), mode)

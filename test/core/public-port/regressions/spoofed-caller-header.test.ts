@@ -169,7 +169,12 @@ test('HOST exposes the public port only, and that port applies HOLDFAST_TRUSTED_
     migrations: new URL('../../../failures/support/layer/', import.meta.url),
   }
   const shop = system('shop', { services: [{ ...limited, db }] })
-  const environment = { PORT: '0', HOST: '0.0.0.0', HOLDFAST_TRUSTED_PROXIES: '127.0.0.1' }
+  const environment = {
+    PORT: '0',
+    HOLDFAST_ALLOW_PLAINTEXT: 'true',
+    HOST: '0.0.0.0',
+    HOLDFAST_TRUSTED_PROXIES: '127.0.0.1',
+  }
   // The clock stands still, so the quota does not refill however slow the machine is.
   const { clock, timers, random } = new ManualWorld()
   const network = httpNetwork()

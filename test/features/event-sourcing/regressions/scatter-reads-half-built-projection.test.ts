@@ -67,6 +67,7 @@ async function post(url: string, input: object): Promise<string> {
 async function start(declared: Parameters<typeof serve>[0], variables: Record<string, string>) {
   const environment = {
     PORT: '0',
+    HOLDFAST_INTERNAL_HOST: '127.0.0.1',
     HOLDFAST_ACCESS: 'audit',
     HOLDFAST_LOG_LEVEL: 'error',
     ...variables,

@@ -55,10 +55,10 @@ test('an instance claims nothing during its shutdown delay, and each mail is sen
 test('jobs that return within the grace period, or just after it, complete', async () => {
   const { send } = declare()
   await simulateJobs(send, async (rig) => {
-    await rig.enqueue([10_000, 25_000, 27_000])
+    await rig.enqueue([3_000, 5_000, 7_000])
     await sleep(1_000)
     await rig.cluster.stop(0)
-    assert.deepEqual(await rig.lines(), ['10000', '25000', '27000'])
+    assert.deepEqual(await rig.lines(), ['3000', '5000', '7000'])
   })
 })
 

@@ -87,7 +87,10 @@ export class Rig implements AsyncDisposable {
       createHost: assembleHost,
       system,
       world: this.#world,
-      config: readConfig({ PORT: '0', HOLDFAST_SHARDS_CARTS: list }, system),
+      config: readConfig(
+        { PORT: '0', HOLDFAST_INTERNAL_HOST: '127.0.0.1', HOLDFAST_SHARDS_CARTS: list },
+        system,
+      ),
       connect: async (_service, shard = 'a') => this.#connect(shards[shard] ?? shard),
       onTelemetry: () => {},
       onHostStarted: (host) => hosts.push(host),

@@ -57,14 +57,16 @@ export function recordingCalls(
       const receipts = backgroundReceipts(world.clock)
       const call = calls.bind(abort, { receipts }, claim, held)
       let saved = receipts.all
-      const save = async (): Promise<void> => {
+      const saveAfter = async <T>(result: Promise<T>): Promise<T> => {
+        await result.catch(() => undefined)
         const { all } = receipts
         const added = all.filter((each) => !saved.includes(each))
         if (added.length > 0) await persist(() => database.queryAll([addReceipts(claimed, added)]))
         saved = all
+        return result
       }
-      const outcome: Call['outcome'] = (...args) => call.outcome(...args).finally(save)
-      const plain = <Op>(...args: Parameters<typeof call<Op>>) => call(...args).finally(save)
+      const outcome: Call['outcome'] = (...args) => saveAfter(call.outcome(...args))
+      const plain = <Op>(...args: Parameters<typeof call<Op>>) => saveAfter(call(...args))
       return Object.assign(plain, { outcome })
     },
   }

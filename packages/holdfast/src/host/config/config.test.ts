@@ -180,7 +180,7 @@ const delayOf = (environment: Record<string, string>) =>
 
 test('only production has a shutdown delay by default', () => {
   assert.equal(delayOf({}), 0)
-  assert.equal(delayOf({ NODE_ENV: 'production' }), 12_000)
+  assert.equal(delayOf({ NODE_ENV: 'production' }), 3_000)
   assert.equal(delayOf({ NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' }), 0)
   assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), /must be an integer/)
 })

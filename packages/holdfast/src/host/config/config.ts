@@ -128,11 +128,7 @@ export function readConfig(environment: Environment, system: System): Config {
       ),
     },
     port,
-    opensInternalPorts:
-      hasOutsideCallers(system) ||
-      Object.entries(environment).some(
-        ([name, value]) => value && INTERNAL_PORT_VARIABLE.test(name),
-      ),
+    opensInternalPorts: isCalledFromOutside(environment, system),
     servicePorts: readServicePorts(environment, system, { services, port }, problems),
     shutdownGraceMs: readInteger(
       environment,
@@ -487,4 +483,12 @@ function readServices(
       `HOLDFAST_SERVICES contains unknown services: ${unknown.map((name) => `'${name}'`).join(', ')}. Valid services: ${all.join(', ')}`,
     )
   return all.filter((name) => requested.includes(name))
+}
+
+function isCalledFromOutside(environment: Environment, system: System): boolean {
+  return (
+    hasOutsideCallers(system) ||
+    system.services.some(({ name }) => environment[`HOLDFAST_URL_${toEnvName(name)}`]) ||
+    Object.entries(environment).some(([name, value]) => value && INTERNAL_PORT_VARIABLE.test(name))
+  )
 }

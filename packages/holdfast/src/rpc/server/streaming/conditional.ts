@@ -17,6 +17,7 @@ export function isNotModified(request: Headers, response: Headers): boolean {
   const { 'if-match': required, 'if-none-match': cached } = request
   // Both comparisons are false if a date is missing or invalid.
   const ageAt = (name: string): number =>
+    // oxlint-disable-next-line no-restricted-globals -- parsing reads no clock.
     Date.parse(request[name] ?? '') - Date.parse(response['last-modified'] ?? '')
   const hasChanged =
     required === undefined
