@@ -17,7 +17,7 @@ import { shards } from './shards/bench.ts'
 import { sim } from './sim/bench.ts'
 import { readModel } from './streams/read-model.ts'
 import { replicaReads } from './streams/replica-reads.ts'
-import { install, memory, startup } from './startup/bench.ts'
+import { install, library, memory, startup } from './startup/bench.ts'
 import { streaming } from './streaming/bench.ts'
 import { streams } from './streams/bench.ts'
 import { testKit } from './test-kit/bench.ts'
@@ -50,6 +50,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     sim,
     'test-kit': testKit,
     startup,
+    library,
     install,
     memory,
     growth,

@@ -439,6 +439,16 @@ export const targets: readonly Target[] = [
     reference: { subject: 'fastify' },
     bound: { atMost: 1 },
   },
+  ...Object.entries({ 'pg-boss': 1.25, dbos: 1 }).flatMap(([peer, atMost]) =>
+    Object.entries({ ms: 'Startup time', idleMib: 'Idle memory' }).map(([metric, what]) => ({
+      description: `${what} as a library, relative to ${peer}`,
+      benchmark: 'library',
+      metric,
+      subject: 'holdfast',
+      reference: { subject: peer },
+      bound: { atMost },
+    })),
+  ),
   {
     description: 'Unpacked size of the runtime package in MB',
     benchmark: 'install',

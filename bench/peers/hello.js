@@ -1,5 +1,5 @@
 /**
- * The peers of the `startup` and `memory` benchmarks: a service with one route that queries PostgreSQL.
+ * The peers of the `startup`, `memory` and `library` benchmarks: a service with one route that uses PostgreSQL.
  * Argument: the framework's name. Environment: `DATABASE_URL`. Sends its port to the parent process.
  */
 import { Pool } from 'pg'
@@ -7,16 +7,37 @@ import { Pool } from 'pg'
 const pool = new Pool({ connectionString: process.env.DATABASE_URL, max: 10 })
 const hello = async () => (await pool.query('select $1::text as hello', ['world'])).rows[0]
 
+/** Runs `work` for each request, and responds with its result. */
+async function listen(work) {
+  const { createServer } = await import('node:http')
+  const server = createServer((_request, response) => {
+    void work().then((row) =>
+      response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(row)),
+    )
+  })
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+  return server.address().port
+}
+
+const greet = () => ({ hello: 'world' })
+
 const starters = {
-  async 'node:http'() {
-    const { createServer } = await import('node:http')
-    const server = createServer((_request, response) => {
-      void hello().then((row) =>
-        response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(row)),
-      )
-    })
-    await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
-    return server.address().port
+  'node:http': () => listen(hello),
+
+  async 'pg-boss'() {
+    const { PgBoss } = await import('pg-boss')
+    const boss = await new PgBoss(process.env.DATABASE_URL).start()
+    await boss.createQueue('welcome')
+    await boss.work('welcome', async () => {})
+    return listen(() => boss.send('welcome', {}).then(greet))
+  },
+
+  async dbos() {
+    const { DBOS } = await import('@dbos-inc/dbos-sdk')
+    const welcome = DBOS.registerWorkflow(async () => {}, { name: 'welcome' })
+    DBOS.setConfig({ name: 'hello', systemDatabaseUrl: process.env.DATABASE_URL })
+    await DBOS.launch()
+    return listen(() => DBOS.startWorkflow(welcome)().then(greet))
   },
 
   async fastify() {

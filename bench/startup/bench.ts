@@ -54,6 +54,24 @@ export const memory: Benchmark = {
   }),
 }
 
+/** The benchmark of a worker in an existing application. */
+export const library: Benchmark = {
+  description: 'a server whose one route enqueues a job, with a worker in the same process',
+  metrics: [
+    { name: 'ms', unit: 'ms to the first response', better: 'lower' },
+    { name: 'idleMib', unit: 'MiB after the first response', better: 'lower' },
+  ],
+  samplesPerRound: 3,
+  usesPeers: true,
+  subjects: serviceSubjects(
+    async (service) => ({
+      ms: service.firstResponseMs,
+      idleMib: valueOf(await usageWhenIdle(service), 'rss') / MIB,
+    }),
+    { program: 'worker.ts', peers: ['pg-boss', 'dbos'] },
+  ),
+}
+
 /** The benchmark of disk space. */
 export const install: Benchmark = {
   description: 'disk space of a minimal service with its PostgreSQL driver',
@@ -101,13 +119,18 @@ function peerFootprint(name: string, role: Role, packageNames: readonly string[]
 }
 
 /** Returns subjects that start a new process for every sample. */
-function serviceSubjects(measure: (service: RunningService) => Promise<Sample>): Subject[] {
+function serviceSubjects(
+  measure: (service: RunningService) => Promise<Sample>,
+  { program = 'hello.ts', peers = ['fastify', 'hono'] } = {},
+): Subject[] {
   const subject = (name: string, role: Role): Subject => ({
     name,
     role,
     async start(resources) {
       const module =
-        name === 'holdfast' ? installRuntimePackage(resources).main : join(PEERS_DIR, 'hello.js')
+        name === 'holdfast'
+          ? installRuntimePackage(resources, program).main
+          : join(PEERS_DIR, 'hello.js')
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const databaseUrl = await postgres.fresh('hello')
       const sample = async (): Promise<Sample> => {
@@ -121,9 +144,8 @@ function serviceSubjects(measure: (service: RunningService) => Promise<Sample>):
   })
   return [
     subject('node:http', 'baseline'),
-    subject('fastify', 'peer'),
+    ...peers.map((name) => subject(name, 'peer')),
     subject('holdfast', 'other'),
-    subject('hono', 'peer'),
   ]
 }
 

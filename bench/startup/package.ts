@@ -11,8 +11,11 @@ import { dirname, join } from 'node:path'
 import { ROOT, RUNTIME_PACKAGE_DIR } from '../method/paths.ts'
 import { listDependencies, resolvePackage } from './footprint.ts'
 
-/** Builds, packs and unpacks the package. Returns its directory and the path of the compiled `hello.ts`. */
-export function installRuntimePackage(resources: AsyncDisposableStack): {
+/** Builds, packs and unpacks the package. Returns its directory and the path of the compiled `program`. */
+export function installRuntimePackage(
+  resources: AsyncDisposableStack,
+  program = 'hello.ts',
+): {
   readonly packageDir: string
   readonly main: string
 } {
@@ -39,7 +42,7 @@ export function installRuntimePackage(resources: AsyncDisposableStack): {
   }
 
   const main = join(project, 'hello.mjs')
-  const source = readFileSync(new URL('./hello.ts', import.meta.url), 'utf8')
+  const source = readFileSync(new URL(program, import.meta.url), 'utf8')
   writeFileSync(main, stripTypeScriptTypes(source))
   return { packageDir, main }
 }

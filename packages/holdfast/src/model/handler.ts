@@ -294,6 +294,9 @@ export type CommandOutput<Op> = Op extends { readonly output: StreamedOutput<'ev
   ? WorkflowWatch<PushedEvent<Op>>
   : Sendable<HandlerOutput<Op>>
 
+/** Without `strictNullChecks`, `undefined` would match the name of any command. */
+type IfCompensation<Op> = Op extends { readonly compensates: undefined } ? unknown : Op
+
 type OptionalFile<Op> = Op extends { readonly '~optionalFile': true }
   ? { readonly file: UploadedFile | undefined }
   : unknown
@@ -305,7 +308,7 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
   ? (
       context: BasePrepareContext<Tx> & PrincipalContext<C> & { readonly request: Request },
     ) => Promise<Response> | Response
-  : Op extends { readonly compensates: infer Name extends keyof C }
+  : IfCompensation<Op> extends { readonly compensates: infer Name extends keyof C }
     ? HandlerDefinition<
         CompensationPrepareContext<C[Name], Tx> & PrincipalContext<C>,
         CompensationContext<C, C[Name], Tx>,
