@@ -132,7 +132,7 @@ for (const engine of engines) {
       })
 
       assert.deepEqual(buyer, { id: 1, name: 'Ada', orders: [{ name: "o'1" }, { name: 'o2' }] })
-      assert.deepEqual(counted, [{ n: 2 }])
+      assert.deepEqual(counted, { command: 'SELECT', rowCount: 1, rows: [{ n: 2 }] })
     })
 
     test('Q1, Q2: a template sends values as parameters, inlines nested fragments, and runs only once', async () => {
@@ -152,14 +152,10 @@ for (const engine of engines) {
       assert.deepEqual([insertedCount, [...found], [...none]], [2, [{ id: 2 }], []])
     })
 
-    test('D2, K2: a handler cannot begin a second transaction', async () => {
+    test('K2: a handler cannot begin a second transaction', async () => {
       await using fresh = await engine.fresh()
 
       const attempts = withTransaction(fresh, async (executor) => {
-        await assert.rejects(
-          declaration.wrapExecutor(executor.application).transaction(async () => {}),
-          isOutsideTransaction,
-        )
         const inKysely = kysely<Tables>({ migrations }).wrapExecutor(executor.application)
         await assert.rejects(
           inKysely.transaction().execute(async () => {}),

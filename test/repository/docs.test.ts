@@ -116,6 +116,7 @@ test('the configuration reference lists exactly the environment variables that a
     'packages/holdfast/src/host/config/*config.ts',
     'packages/holdfast/src/adapters/serve.ts',
     'packages/holdfast/src/adapters/jwt/jwt.ts',
+    'packages/holdfast/src/adapters/http/safe-fetch.ts',
   )
     .map((source) => source.text)
     .join('\n')

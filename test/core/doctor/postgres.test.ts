@@ -124,8 +124,8 @@ test("the budget behind a pooler is judged by the pooler's limit, if it is given
   const budget = (poolerMaxClients: number) =>
     check('connection-budget', pooler.through(appUrl), { instances: 8, poolerMaxClients })
 
-  assert.match(await budget(120), /^pass: up to 104 .*the pooler allows 120 $/)
-  assert.match(await budget(119), /^fail: .*the pooler allows 119/)
+  assert.match(await budget(104), /^pass: up to 104 .*the pooler allows 104 $/)
+  assert.match(await budget(103), /^fail: .*the pooler allows 103/)
 })
 
 test('a skewed clock fails', async () => {

@@ -76,6 +76,7 @@ test('the token passes an intermediate service, its cache and an event', async (
 
   await registers.call(writer, 'front/write', 'name', 1)
   assert.equal((await registers.call({}, 'front/own', 'name')).version, 0)
+  assert.equal((await registers.call({ isPlain: true }, 'front/own', 'name')).version, 1)
   assert.equal((await registers.call(writer, 'front/own', 'name')).version, 1)
   const reads = registers.routes.length
   assert.equal((await registers.call(reader, 'front/own', 'name')).version, 1)

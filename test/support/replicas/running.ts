@@ -6,6 +6,8 @@ import { createRegisters, type Variant } from './system.ts'
 
 /** A caller. Without `token`, its requests have none. */
 export interface Session {
+  /** True for a client that keeps neither a token nor receipts. */
+  readonly isPlain?: boolean
   token?: string | undefined
 }
 
@@ -54,6 +56,7 @@ export async function startRegisters(
       headers: {
         'content-type': 'application/json',
         'holdfast-deadline-ms': '30000',
+        ...(session.isPlain ? {} : { 'holdfast-receipts': 'none' }),
         ...(session.token === undefined ? {} : { 'holdfast-position': session.token }),
       },
       body: JSON.stringify({ key, version }),

@@ -1,7 +1,7 @@
 /**
  * Runs jobs, workflows and schedules inside an application that uses nothing else of Holdfast (ADR 0104).
  */
-import type { PoolConfig } from 'pg'
+import type { Pool, PoolConfig } from 'pg'
 import { assert, HoldfastError } from '../base/errors/index.ts'
 import { type Database, frameworkExecutor } from '../db/index.ts'
 import { type RunningSystem, serviceContextOf } from '../host/index.ts'
@@ -68,7 +68,7 @@ const TRANSACTION = { timeoutMs: 30_000 }
 export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
   assertKnownOptions('startWorker', options, OPTIONS)
   const system = workerSystem(options)
-  const connection = options.pool && readPool(options.pool)
+  const connection = options.pool && (await readPool(options.pool))
   const given = options.environment ?? process.env
   // The application's own PORT may be a pipe, and no load balancer waits for a worker.
   const environment = {
@@ -102,12 +102,12 @@ export async function startWorker(options: WorkerOptions): Promise<RunningWorker
 }
 
 /** True for a `pg.Pool` of any copy of that package. */
-export function isPool(value: unknown): value is PoolSettings {
+export function isPool(value: unknown): value is Pool {
   return 'totalCount' in Object(value) && typeof Object(value).options === 'object'
 }
 
 /** Returns the options of `serve` that lead to the database of a pool. @throws HF_CONFIG_INVALID (effect none) */
-export function readPool(pool: PoolSettings): ServeOptions & InternalServeOptions {
+export async function readPool(pool: PoolSettings): Promise<ServeOptions & InternalServeOptions> {
   if (!isPool(pool))
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: '`pool` is not a `pg.Pool`',
@@ -116,7 +116,8 @@ export function readPool(pool: PoolSettings): ServeOptions & InternalServeOption
   const config: PoolConfig = pool.options
   const { connectionString, host = '', port = '', user = '', database = '', password } = config
   const address = new URLSearchParams({ host, port: String(port), user })
-  const { ssl, options, stream, max } = config
+  const { ssl, stream, max } = config
+  const options = await readOptions(pool)
   const driver = {
     ...(ssl !== undefined && { ssl }),
     ...(options && { options }),
@@ -125,7 +126,9 @@ export function readPool(pool: PoolSettings): ServeOptions & InternalServeOption
   return {
     environment: {
       DATABASE_URL_WORKER: undefined,
-      DATABASE_URL: connectionString || `postgres:///${encodeURI(database)}?${address.toString()}`,
+      DATABASE_URL:
+        withoutOptions(connectionString) ||
+        `postgres:///${encodeURI(database)}?${address.toString()}`,
     },
     // As in `pg`, a connection string replaces the other settings.
     databaseCredentials: async () =>
@@ -134,4 +137,23 @@ export function readPool(pool: PoolSettings): ServeOptions & InternalServeOption
         : { password: typeof password === 'string' ? password : await password() },
     [APPLICATION_POOL]: { driver, max },
   }
+}
+
+/** These decide which tables a statement finds, who it acts as, and what a date means. */
+const SESSION_SETTINGS = `select name, current_setting(name) as value from unnest(array['search_path', 'role', 'TimeZone']) as name`
+
+/** Returns the startup options of a pool's connections. Its hooks can change their settings, so it is asked for those. */
+async function readOptions(pool: Pool): Promise<string | undefined> {
+  const { connectionString = '', options, onConnect }: PoolConfig = pool.options
+  const given = new URLSearchParams(connectionString.split('?')[1]).get('options') ?? options
+  if (onConnect === undefined && pool.listenerCount('connect') === 0) return given
+  const { rows } = await pool.query<{ name: string; value: string }>(SESSION_SETTINGS)
+  const settings = rows
+    .filter(({ name, value }) => name !== 'role' || value !== 'none')
+    .map(({ name, value }) => `-c ${name}=${value.replaceAll(/[\\ ]/g, '\\$&')}`)
+  return [given ?? process.env['PGOPTIONS'] ?? '', ...settings].join(' ').trim()
+}
+
+function withoutOptions(url: string | undefined): string | undefined {
+  return url?.replace(/(?<=[?&])options=[^&]*&?/, '')
 }

@@ -61,6 +61,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
           baseline,
           audit,
           features,
+          isSchemaDefault: service.db.schemaName === undefined,
           subject: shard === undefined ? service.name : `${service.name}/${shard}`,
         })
     const filesOf = (scope: 'hf' | 'service'): string[] =>

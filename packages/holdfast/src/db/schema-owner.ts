@@ -97,9 +97,9 @@ export async function claimSchema(
   })
 }
 
-/** A search path that names another schema is how a second copy of a service is set up. */
+/** A second copy of a service is set up by creating Holdfast's schema for it. Anything else may be a renamed schema. */
 function isNewCopy({ schema }: Transaction, state: SchemaState | undefined): boolean {
-  return schema !== DEFAULT_SCHEMA && state?.canCreate === true && !state.hasOwner
+  return schema !== DEFAULT_SCHEMA && state?.exists === true && state.canCreate && !state.hasOwner
 }
 
 /**

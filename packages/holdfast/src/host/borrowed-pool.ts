@@ -43,8 +43,9 @@ export function borrowPool({ name, db }: Service, open: () => Promise<Database>)
   })
 }
 
-/** Drizzle recognizes a pool by the name of its class. */
 class BorrowedPool implements PgPool {
+  /** Drizzle recognizes a pool by this name, which a minifier would change. */
+  static readonly name = 'BorrowedPool'
   readonly query: PgQuery
   readonly options = {}
   readonly #open: () => Promise<Database>

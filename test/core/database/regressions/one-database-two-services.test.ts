@@ -122,7 +122,7 @@ test("the application's own transaction cannot write to the tables of another se
   await runOnce(tx, 'a', async () => null)
   await outbox(orders, shop).placed(tx, { id: 'a' })
 
-  assert.equal((await client.query(`select where to_regclass('hf.outbox') is null`)).rowCount, 1)
+  assert.equal((await client.query('table hf.outbox')).rowCount, 0)
   assert.equal((await client.query('table hf_orders.outbox')).rowCount, 1)
 })
 
@@ -202,7 +202,9 @@ test('a changed search path never leads to empty tables or to those of another c
   })
 
   assert.deepEqual(await queryOnce(url, `select where to_regnamespace('hf_app') is not null`), [])
-  await assert.rejects(claim(inSchema(url, 'app'), 'orders'), { code: 'HF_DB_SHARED' })
+  await assert.rejects(claim(inSchema(url, 'app'), 'orders'), {
+    message: /does not begin with public/,
+  })
   await assert.rejects(claim(other, 'orders'), { message: /search_path does not begin with app/ })
 })
 

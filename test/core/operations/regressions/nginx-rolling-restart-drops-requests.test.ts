@@ -75,7 +75,7 @@ async function deploy(t: TestContext, stack: AsyncDisposableStack) {
   await writeFile(`${tls}/ca.crt`, ca.cert)
   const exports = block('export NODE_ENV')
     .replace('node main.ts', '')
-    .replaceAll('/tls/', `${tls}/`)
+    .replace('PORT=4000', '')
     .replace(/postgres:\S+/, await freshPostgresUrl())
   /** Runs commands after the page's variables. The health port is `port` + 3. */
   const run = (commands: string, port: number): (() => Promise<unknown>) => {
@@ -88,7 +88,8 @@ async function deploy(t: TestContext, stack: AsyncDisposableStack) {
       HOLDFAST_SHUTDOWN_DELAY_MS: '100',
     }
     // With `exec`, the signal reaches the service and not the shell.
-    const script = exports + commands.replace('node main.ts', 'exec node main.ts')
+    const script =
+      exports + commands.replaceAll('/tls/', `${tls}/`).replace('node main.ts', 'exec node main.ts')
     const cwd = fileURLToPath(files.url('./'))
     const child = spawn('sh', ['-c', script], { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] })
     const exited = once(child, 'exit').then(([code]) => code)
@@ -136,7 +137,7 @@ test('the services call each other from separate processes, on the ports that ar
     await freePorts(4),
     await freePorts(2),
   ]
-  const [, host, payments, orders] = block('HOLDFAST_SERVICES=payments')
+  const [, identity, keys, host, payments, orders] = block('HOLDFAST_SERVICES=payments')
     .replace('10.0.0.7', '127.0.0.1')
     .replace('payments:4001', `127.0.0.1:${internal + 1}`)
     .split('\n')
@@ -144,8 +145,8 @@ test('the services call each other from separate processes, on the ports that ar
     .replace('7001', String(internal))
     .replace('7002', String(internal + 1))
 
-  run(`${ports}${host}\n${payments}`, paymentsPort)
-  run(`${ports}${host}\n${orders}`, ordersPort)
+  run(`${ports}${identity}\n${keys}\n${host}\n${payments}`, paymentsPort)
+  run(`${ports}${identity}\n${keys}\n${host}\n${orders}`, ordersPort)
   await Promise.all([until('/readyz', ordersPort), until('/readyz', paymentsPort)])
 
   assert.equal(await statusOf(`http://127.0.0.1:${ordersPort}/place`, 'POST'), 200)

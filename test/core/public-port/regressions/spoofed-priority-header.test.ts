@@ -63,7 +63,7 @@ async function observe(
   assert.equal(status, 200)
   const [context = assert.fail('the handler did not run')] = contexts
   // Each request has its own callback.
-  const { onStaleRead: _, ...values } = context
+  const { onStaleRead: _, onReceipts: __, ...values } = context
   return { context: values, forwarded: world.network.sent[0]?.headers }
 }
 

@@ -13,6 +13,7 @@ import { lookup } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type Duration, durationMs } from '../../base/time/index.ts'
+import { nodeTimers } from '../../base/world/index.ts'
 import {
   assertKnownOptions,
   type Dependency,
@@ -39,7 +40,8 @@ const closers = new WeakMap<Fetch, () => Promise<void>>()
 
 /**
  * Declares a dependency whose instance is a `fetch` that connects only to public addresses. Use it for every URL that a
- * user has chosen. It does not retry, so call it from a job. `HOLDFAST_FETCH_ALLOW` lists further addresses or CIDR
+ * user has chosen. It does not retry, so call it from a job. By default, only GET and HEAD follow redirects.
+ * `HOLDFAST_FETCH_ALLOW` lists further addresses or CIDR
  * ranges, such as `127.0.0.1` for a test.
  *
  * The function rejects with HF_ADDRESS_FORBIDDEN, HF_CALL_TIMEOUT or HF_RESPONSE_INVALID if a limit applies, and
@@ -84,19 +86,25 @@ async function createFetch(limits: PublicCalls, env: Environment): Promise<Fetch
   const send: Fetch = async (input, init) => {
     // The classes of the global `fetch` are not those of this copy of undici.
     const request = new Request(input, init)
-    const { url, method, redirect } = request
+    const { url, method } = request
+    // Most redirects turn a POST into a GET without a body, whose success would look like a delivery.
+    const isUnsafeDefault = init?.redirect === undefined && !['GET', 'HEAD'].includes(method)
+    const redirect = isUnsafeDefault && request.redirect === 'follow' ? 'manual' : request.redirect
     if (!/^https?:/.test(url)) throw forbiddenError(url.slice(0, url.indexOf(':') + 1))
-    const timeout = AbortSignal.timeout(limits.timeoutMs)
-    const signal = AbortSignal.any([request.signal, timeout])
+    const timeout = new AbortController()
+    const cancelTimer = nodeTimers.after(limits.timeoutMs, () => timeout.abort())
+    const signal = AbortSignal.any([request.signal, timeout.signal])
     try {
       const body = request.body && (await request.arrayBuffer())
       const options = { method, headers: [...request.headers], body, redirect, signal, dispatcher }
       return await readResponse(await undici.fetch(url, options), limits)
     } catch (error) {
       if (error instanceof TypeError && isHoldfastError(error.cause)) throw error.cause
-      if (!timeout.aborted) throw error
+      if (!timeout.signal.aborted) throw error
       const detail = `${new URL(url).host} did not respond completely within ${limits.timeoutMs} ms`
-      throw new HoldfastError('HF_CALL_TIMEOUT', { detail, effect: 'unknown' })
+      throw new HoldfastError('HF_CALL_TIMEOUT', { detail })
+    } finally {
+      cancelTimer()
     }
   }
   closers.set(send, () => dispatcher.destroy())

@@ -6,6 +6,7 @@
  *   D1. Every statement from the query builder goes to the handler's executor.
  *   D2. The builder's `transaction()` is a savepoint, because the handler already runs in a transaction.
  *   D3. The builder is that of node-postgres, so results and errors have the forms that its users know.
+ *   D4. If a rollback to that savepoint would undo a write through the outer builder, the handler fails.
  */
 import { type DrizzleConfig, type SQL, sql } from 'drizzle-orm'
 import {
@@ -47,49 +48,86 @@ export function drizzle<Schema extends Record<string, unknown> = Record<string, 
   given: DrizzleOptions<Schema> = {},
 ): DatabaseDeclaration<DrizzleTransaction<Schema>> {
   assertKnownOptions('drizzle', given, [...DATABASE_OPTIONS, 'schema', 'casing', 'logger'])
-  const { schema, casing, logger = false, ...options } = given
-  const config = { logger, ...(schema && { schema }), ...(casing && { casing }) }
-  const wrapExecutor = (executor: HandlerExecutor): DrizzleTransaction<Schema> => {
-    const client: object = { query: toPgQuery(withSavepoints(executor, options)) }
-    // Drizzle calls only `query` on a client that is not a pool.
-    const builder = createBuilder<Schema, NodePgClient>({
-      ...config,
-      client: client as NodePgClient,
-    })
-    const defer = (query: DrizzleQuery): void => {
-      assertDeferrable(query, 'toSQL', 'tx.defer(tx.delete(carts))')
-      const compiled = query.toSQL()
-      executor.defer(compiled.sql, compiled.params)
-    }
-    return Object.assign(builder, { defer })
-  }
-  return { ...options, wrapExecutor }
+  const { schema: _schema, casing: _casing, logger: _logger, ...options } = given
+  return { ...options, wrapExecutor: (executor) => drizzleOver(executor, given) }
 }
 
-/** Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint (D2). */
-function withSavepoints(executor: SqlExecutor, { isolation }: DatabaseOptions): RunStatement {
-  let isOpen = false
-  return async (text, params, rowMode) => {
+/**
+ * Creates a Drizzle instance that runs its statements on the plain `tx` of a job, a workflow or a handler.
+ */
+export function drizzleOver<Schema extends Record<string, unknown> = Record<string, never>>(
+  executor: HandlerExecutor,
+  options: Pick<DrizzleOptions<Schema>, 'schema' | 'casing' | 'logger' | 'isolation'> = {},
+): DrizzleTransaction<Schema> {
+  const { schema, casing, logger = false } = options
+  const pool = new SavepointPool(executor, options)
+  // Drizzle calls only `query` and `connect`.
+  const client = pool as object as NodePgClient
+  const config = { client, logger, ...(schema && { schema }), ...(casing && { casing }) }
+  const defer = (query: DrizzleQuery): void => {
+    assertDeferrable(query, 'toSQL', 'tx.defer(tx.delete(carts))')
+    const compiled = query.toSQL()
+    pool.noteOuterWrite()
+    executor.defer(compiled.sql, compiled.params)
+  }
+  return Object.assign(createBuilder<Schema, NodePgClient>(config), { defer })
+}
+
+/** The handler's transaction fails with this statement, whatever its code catches. */
+const LOST_WRITE = `do $$ begin raise exception 'a nested transaction was rolled back, which would also undo a write of the outer tx. Inside it, use the transaction that it passes to you, and run nothing beside it'; end $$`
+
+/** Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint (D2, D4). */
+class SavepointPool {
+  /** Drizzle recognizes a pool by this name, which a minifier would change. */
+  static readonly name = 'SavepointPool'
+  readonly #executor: HandlerExecutor
+  readonly #options: DatabaseOptions
+  #open: { hasOuterWrite: boolean } | undefined
+
+  constructor(executor: HandlerExecutor, options: DatabaseOptions) {
+    this.#executor = executor
+    this.#options = options
+  }
+
+  readonly query = toPgQuery((text, params, rowMode) => {
+    if (!/^\s*select\b/i.test(text)) this.noteOuterWrite()
+    return this.#executor.query(text, params, rowMode)
+  })
+
+  noteOuterWrite(): void {
+    if (this.#open !== undefined) this.#open.hasOuterWrite = true
+  }
+
+  async connect(): Promise<object> {
+    return { query: toPgQuery(this.#runNested), release() {} }
+  }
+
+  readonly #runNested: RunStatement = async (text, params, rowMode) => {
+    const executor = this.#executor
     const [, command, mode] = /^(begin|commit|rollback)(?: (?!to )(.*))?$/.exec(text) ?? []
-    if (command === undefined || (command !== 'begin' && !isOpen))
-      return executor.query(text, params, rowMode)
+    if (command === undefined) return executor.query(text, params, rowMode)
     if (command === 'begin') {
-      if (isOpen)
+      if (this.#open !== undefined)
         throw nestingError(
           'another `transaction()` of this handler is still open',
           'Await each one, and inside it use the transaction that it passes to you.',
         )
-      if (!isSatisfied(mode, isolation))
+      if (!isSatisfied(mode, this.#options.isolation))
         throw nestingError(
           `a savepoint cannot change its transaction to '${mode}'`,
           "Remove these options. For a stricter isolation, set the database's `isolation`.",
         )
-      isOpen = true
+      this.#open = { hasOuterWrite: false }
       return executor.query('savepoint nested')
     }
-    if (command === 'rollback') await executor.query('rollback to savepoint nested')
+    if (command === 'rollback') {
+      const undone = executor.query('rollback to savepoint nested')
+      if (this.#open?.hasOuterWrite === true) executor.defer(LOST_WRITE)
+      this.#open = undefined
+      await undone
+    }
     await executor.query('release savepoint nested')
-    isOpen = false
+    this.#open = undefined
     return NO_ROWS
   }
 }

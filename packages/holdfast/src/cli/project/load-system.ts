@@ -30,7 +30,7 @@ export async function loadSystem(path: string): Promise<System> {
     })
   const given: ServeOptions = Object(exports['serveOptions'])
   const pool = found.name === WORKER ? Object.values(exports).find(isPool) : undefined
-  const connection = pool && readPool(pool)
+  const connection = pool && (await readPool(pool))
   const environment = connection && {
     ...(given.environment ?? process.env),
     ...connection.environment,

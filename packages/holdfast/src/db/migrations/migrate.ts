@@ -24,7 +24,7 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { findNonAtomicWrites } from '../atomic-commit.ts'
 import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
-import { DEFAULT_SCHEMA, qualify } from '../framework-schema.ts'
+import { qualify } from '../framework-schema.ts'
 import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
 import { MIGRATION_ROLE_FIX, NOT_PERMITTED, sqlStateOf } from './migration-errors.ts'
@@ -38,6 +38,7 @@ import {
   StepRunner,
   type WithLock,
 } from './migration-steps.ts'
+import { assertHidesNoTable, inOwnSchema } from './own-schema.ts'
 import { MIGRATION_TABLE } from '../schema.ts'
 import { compareFramework, type FeatureTables } from './framework-migrations.ts'
 import { FrameworkUpgrade } from './framework-upgrade.ts'
@@ -86,6 +87,8 @@ export interface MigrateOptions {
   readonly features?: readonly FeatureTables[]
   /** Names the service and its shard. M6 applies only if it is set, and only on a server. */
   readonly subject?: string
+  /** True if nobody has chosen the service's schema, so that its tables must not hide others. */
+  readonly isSchemaDefault?: boolean
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
@@ -115,8 +118,9 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
-  { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, audit, features = [], subject }: MigrateOptions = {},
+  options: MigrateOptions = {},
 ): Promise<MigrateResult> {
+  const { timeoutMs = TIMEOUT_MS_DEFAULT, baseline, audit, features = [], subject } = options
   const withLock: WithLock = async (work) =>
     withMigrationLock(database, timeoutMs, work).catch(explainMissingPrivilege)
   const steps = new StepRunner(database, withLock)
@@ -133,7 +137,7 @@ export async function migrate(
     tx: Transaction,
     first?: string,
   ): Promise<(Outcome | FollowUp)[]> => {
-    const next = await applyNext(tx, { available, existing, steps })
+    const next = await applyNext(tx, { ...options, available, existing, steps })
     if (typeof next === 'function') return [next]
     if (next.kind === 'adopted' && audit !== undefined) tx.beforeCommit(audit)
     const refusal = isChecked ? await findNonAtomicWrites(tx, subject) : undefined
@@ -243,7 +247,7 @@ function explainMissingPrivilege(error: unknown): never {
   })
 }
 
-interface Work {
+interface Work extends Pick<MigrateOptions, 'isSchemaDefault'> {
   readonly available: readonly Migration[]
   /** The files up to the baseline. */
   readonly existing: readonly Migration[]
@@ -261,12 +265,13 @@ interface Outcome {
  */
 async function applyNext(
   tx: Transaction,
-  { available, existing, steps }: Work,
+  { available, existing, steps, isSchemaDefault }: Work,
 ): Promise<Outcome | FollowUp> {
   const records = (await readApplied(tx)).get('service') ?? []
   const { pending, newer } = compareHistory(records, available)
   const [next] = pending
   if (next === undefined) return { kind: 'newer', files: newer.map(fileNameOfRecord) }
+  if (isSchemaDefault === true && records.length === 0) await assertHidesNoTable(tx, pending)
   const declared = pending.filter((each) => existing.includes(each))
   const adoptable = declared.length > 0 ? declared : await findAdoptable(tx, available, pending)
   if (adoptable.length > 0) {
@@ -274,17 +279,11 @@ async function applyNext(
     return record(tx, 'adopted', adoptable)
   }
   if (newer.length > 0 && pending.length === available.length) throw unrelatedFilesError(newer)
-  const file = inOwnSchema(tx, next)
+  const file = await inOwnSchema(tx, next)
   const script = (await isPartlyApplied(tx, file)) ? undefined : atomicScriptOf(file)
   if (script !== undefined) await runScript(tx, file, script)
   const followUp = script === undefined ? await steps.advance(tx, file) : undefined
   return followUp ?? record(tx, 'applied', [next])
-}
-
-/** drizzle-kit creates tables without a schema, but refers to them and to enums as `"public"."name"`. */
-function inOwnSchema({ schema }: Transaction, migration: Migration): Migration {
-  if (migration.isFromDrizzle !== true || schema === DEFAULT_SCHEMA) return migration
-  return { ...migration, sql: migration.sql.replaceAll('"public"."', '"') }
 }
 
 async function record(

@@ -79,7 +79,7 @@ export interface Download<Context> {
   readonly fileName?: string
   /** The whole size. `Range` needs it, and a body with another size fails. @defaultValue unknown for a function */
   readonly size?: number
-  /** Identifies the content for conditional requests, without quotes. @defaultValue a hash, and none for a function */
+  /** Identifies the content for conditional requests, with or without quotes. @defaultValue a hash, and none for a function */
   readonly etag?: string
   /** Answers `If-Modified-Since`, to the second. @defaultValue none */
   readonly lastModified?: Date

@@ -78,6 +78,7 @@ test('a call sends one POST with its deadline, key, caller and trace, and return
     'holdfast-caller',
     'content-type',
     'traceparent',
+    'holdfast-receipts',
     'idempotency-key',
   ])
   assert.match(sent?.headers['traceparent'] ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-00$/)

@@ -76,8 +76,10 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
         fields['holdfast-principal'] = encodePrincipal(call.principal)
       if (call.positions !== undefined && call.positions.sent.size > 0)
         fields['holdfast-position'] = formatToken(call.positions.sent)
-      if (call.positions !== undefined)
-        fields['holdfast-receipts'] = call.positions.receipts?.join(',') || NO_RECEIPTS
+      const receipts = call.positions?.receipts?.join(',')
+      // A service knows whether its system has a read-your-writes query, and otherwise saves the header.
+      if (call.positions !== undefined && (receipts || runtime.caller.initialToken?.size !== 0))
+        fields['holdfast-receipts'] = receipts || NO_RECEIPTS
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
       const request = { method, path, headers: fields, body, callee }

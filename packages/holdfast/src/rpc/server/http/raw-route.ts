@@ -8,6 +8,7 @@
  */
 import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import { type Handler, isRawRoute } from '../../../model/index.ts'
+import { header } from '../../protocol/headers.ts'
 import type { Reply } from '../../protocol/problem-details.ts'
 import { malformedError } from '../body.ts'
 import { runPreparePhase } from '../prepare-phase.ts'
@@ -53,7 +54,9 @@ export async function handleRawRoute(
     // The handler was declared for this context.
     toReply(await run(Object.assign(context, { request }) as never), request.signal)
   // The prepare phase returns the result of `prepare`.
-  return (await runPreparePhase(server, incoming, { prepare })) as Reply
+  const reply = (await runPreparePhase(server, incoming, { prepare })) as Reply
+  if (incoming.degraded !== undefined) reply.headers[header.degraded] = incoming.degraded
+  return reply
 }
 
 async function toReply(response: unknown, signal: AbortSignal): Promise<Reply> {

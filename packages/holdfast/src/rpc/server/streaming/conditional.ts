@@ -4,6 +4,7 @@
  * @see RFC 9110, sections 13.2.2 and 14
  */
 import { HoldfastError } from '../../../base/errors/index.ts'
+import { parseHttpDateMs } from '../../../base/world/index.ts'
 import type { ByteRange } from '../../../model/index.ts'
 
 type Headers = Readonly<Record<string, string | undefined>>
@@ -17,8 +18,8 @@ export function isNotModified(request: Headers, response: Headers): boolean {
   const { 'if-match': required, 'if-none-match': cached } = request
   // Both comparisons are false if a date is missing or invalid.
   const ageAt = (name: string): number =>
-    // oxlint-disable-next-line no-restricted-globals -- parsing reads no clock.
-    Date.parse(request[name] ?? '') - Date.parse(response['last-modified'] ?? '')
+    (parseHttpDateMs(request[name] ?? '') ?? NaN) -
+    (parseHttpDateMs(response['last-modified'] ?? '') ?? NaN)
   const hasChanged =
     required === undefined
       ? ageAt('if-unmodified-since') < 0

@@ -42,7 +42,8 @@ export async function sendDownload(
     'content-type': contentType,
   }
   if (fileName !== undefined) headers['content-disposition'] = formatAttachment(fileName)
-  if (given.etag !== undefined) headers['etag'] = `"${given.etag}"`
+  if (given.etag !== undefined)
+    headers['etag'] = given.etag.endsWith('"') ? given.etag : `"${given.etag}"`
   if (typeof body !== 'function') headers['etag'] ??= `"${hash('sha256', body, 'base64url')}"`
   if (lastModified !== undefined) {
     headers['last-modified'] = lastModified.toUTCString()
@@ -78,7 +79,7 @@ export async function sendDownload(
       (await runPreparePhase(server, request, { prepare })) as Chunks,
       timed.signal,
     )
-    const chunks = typeof range !== 'object' || isRangeRead ? source : slice(source, range)
+    const chunks = typeof range === 'object' ? slice(source, range, () => isRangeRead) : source
     const isMisleading = (): boolean => isSentUnmarked && request.degraded !== undefined
     for await (const bytes of toBytes(chunks, length)) {
       if (isMisleading()) break
@@ -95,9 +96,15 @@ export async function sendDownload(
   return { ...empty, status: range === undefined ? reply.status : 206, stream }
 }
 
-async function* slice(chunks: Chunks, { start, end }: ByteRange): Chunks {
+/** A generator reads its `range` only once it has started, so `isSliced` is asked at its first chunk. */
+async function* slice(chunks: Chunks, { start, end }: ByteRange, isSliced: () => boolean): Chunks {
   let offset = 0
+  let passesAll: boolean | undefined
   for await (const chunk of chunks) {
+    if ((passesAll ??= isSliced())) {
+      yield chunk
+      continue
+    }
     const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
     yield bytes.subarray(Math.max(0, start - offset), end + 1 - offset)
     offset += bytes.length
@@ -151,10 +158,8 @@ function checkDownload(result: unknown): Download<never> {
     throw invalidDownload('needs a `body` that is text, bytes, or a function that returns a stream')
   if (!Number.isSafeInteger(size) || size < 0)
     throw invalidDownload('needs a `size` that is a number of bytes')
-  if (!/^[!#-~]{0,255}$/.test(etag))
-    throw invalidDownload(
-      'needs an `etag` of at most 255 ASCII characters, without quotes or spaces',
-    )
+  if (!/^(?:[!#-~]{0,255}|(?:W\/)?"[!#-~]{0,255}")$/.test(etag))
+    throw invalidDownload('needs an `etag` of at most 255 ASCII characters, without spaces')
   if (lastModified !== undefined && Number.isNaN(lastModified.getTime?.() ?? Number.NaN))
     throw invalidDownload('needs a `lastModified` that is a valid Date')
   const known = ['body', 'contentType', 'fileName', 'size', 'etag', 'lastModified']

@@ -116,3 +116,16 @@ test('a missing database or worker gives an error that says what to do', async (
     { fix: /startWorker/ },
   )
 })
+
+test("jobs use the search path that the pool's hook sets", async (t) => {
+  await using app = await openApplication()
+  await app.pool.query('create schema staging; create table staging.mail (text text)')
+  const pool = new pg.Pool({ connectionString: `${app.url}?options=-cwork_mem%3D5MB` })
+  pool.on('connect', (client) => void client.query('set search_path = staging, public'))
+  const worker = await startWorker({ pool, environment, jobs: [welcome] })
+  t.after(() => worker.drain().then(() => pool.end()))
+
+  const { id } = await worker.jobs.enqueue(welcome, 'staged')
+  while ((await worker.jobs.get(welcome, id))?.status !== 'completed') await sleep(20)
+  assert.deepEqual((await app.pool.query('table staging.mail')).rows, [{ text: 'staged' }])
+})

@@ -100,6 +100,16 @@ const app = system('app', {
           if (how === 'text') return { body: TEXT }
           const known = { size: 10, etag: 'v1', lastModified: new Date(MODIFIED) }
           if (how === 'whole') return { ...known, body: () => inParts(TEXT) }
+          if (how === 'late')
+            return {
+              ...known,
+              etag: '"v1"',
+              async *body(context) {
+                yield* inParts(
+                  TEXT.slice(context.range?.start, context.range && context.range.end + 1),
+                )
+              },
+            }
           if (how === 'wrong') return { ...known, body: ({ range }) => inParts(range ? TEXT : '') }
           return {
             ...known,
@@ -209,7 +219,7 @@ test('a download sends the requested range, whether or not its function reads it
     '4-2': `200 ${TEXT}`,
     '0-1,4-5': `200 ${TEXT}`,
   }
-  for (const how of ['text', 'whole', 'part'])
+  for (const how of ['text', 'whole', 'part', 'late'])
     for (const [range, result] of Object.entries(expected))
       assert.equal(await get(how, { range: `bytes=${range}` }), result, `${how} ${range}`)
   const wrong = await get('wrong', { range: 'bytes=2-4' }).catch(() => 'cut')

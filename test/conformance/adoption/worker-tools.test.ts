@@ -5,15 +5,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, schedule } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
+import { drizzleOver } from 'holdfast/drizzle'
+import { pgTable, text } from 'drizzle-orm/pg-core'
 import { z } from 'zod'
 import { migration } from './support.ts'
+
+const mail = pgTable('mail', { text: text() })
 
 test('the test kit runs jobs and schedules on the tables of the application', async () => {
   const welcome = job({
     name: 'welcome',
     input: z.string(),
     run: ({ input, complete }) =>
-      complete(({ tx }) => tx.defer('insert into mail values ($1)', [input])),
+      complete(async ({ tx }) => void (await drizzleOver(tx).insert(mail).values({ text: input }))),
   })
   const purge = schedule('purge', { cron: '0 3 * * *' }, ({ tx }) => tx.defer('delete from mail'))
   const migrations = migration('create table mail (text text)')

@@ -13,6 +13,7 @@ import {
   event,
   job,
   query,
+  rawRoute,
   serverSentEvents,
   service,
   sql,
@@ -42,6 +43,7 @@ const orders = contract('orders', {
   enqueue: command({ input: Work, output, http: { route: 'POST /jobs' } }),
   jobStatus: query({ input: Id, output, http: { route: 'GET /jobs/:id' } }),
   watch: query({ input: Id, output: serverSentEvents(output), http: { route: 'GET /live/:id' } }),
+  page: rawRoute('/page'),
   confirmed: event({ payload: Id }),
 })
 const history = contract('history', {
@@ -89,6 +91,7 @@ const shop = system('shop', {
       workflows: [checkout],
       authorize: {
         start: 'anyone',
+        page: 'anyone',
         status: 'anyone',
         enqueue: 'anyone',
         jobStatus: 'anyone',
@@ -99,6 +102,7 @@ const shop = system('shop', {
         status: withCalls(
           async ({ workflows, input }) => (await workflows.wait(checkout, input.id))?.status ?? '',
         ),
+        page: async ({ call }) => Response.json(await call(toHistory.has, { id: '' })),
         enqueue: async ({ jobs, input }) => (await jobs.enqueue(confirm, input)).id,
         jobStatus: async ({ jobs, input }) => (await jobs.get(confirm, input.id))?.status ?? '',
         watch: ({ input }) => watchJob(confirm, input.id, ({ status }) => status),
@@ -158,6 +162,12 @@ test('seeing background work complete covers its events', async (t) => {
   await t.test('a job with more events than it can keep receipts for is marked', async () => {
     await runJob('many', 'many')
     assert.match((await reader.has({ id: 'many' })).degraded, /^stale/)
+  })
+  await t.test('a raw route passes the mark on', async () => {
+    assert.match(
+      (await fetch(`${app.origin}/page`)).headers.get('holdfast-degraded') ?? '',
+      /^stale/,
+    )
   })
   await t.test("a job's own reads are marked, because it has no receipt for its cause", () => {
     assert.deepEqual(readsOfJobs[0], { kind: 'ok', value: false, degraded: true })

@@ -157,6 +157,23 @@ if (engines.some(({ name }) => name === 'pglite')) {
     assert.match(errors.join(), /still open[^]*cannot change its transaction/)
   })
 
+  test('a nested rollback that would undo a write of the outer transaction fails the handler', async () => {
+    const declared = service(shop, database, {
+      authorize: { run: 'anyone' },
+      handlers: {
+        async run({ tx }) {
+          const write = () => tx.insert(items).values({ itemId: 1 })
+          await tx
+            .transaction(async (inner) => write().then(() => inner.rollback()))
+            .catch(() => {})
+        },
+      },
+    })
+    await using app = await startTestSystem(system('app', { services: [declared] }))
+
+    await assert.rejects(app.client(shop).run({}), /would also undo a write/)
+  })
+
   test('an installed PGlite package adds its extension to the embedded database', async () => {
     const migrations = migration(
       'create extension vector; create table notes (embedding vector(2))',
