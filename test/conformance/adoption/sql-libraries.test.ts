@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { inspect } from 'node:util'
 import { sql as raw } from 'drizzle-orm'
 import { drizzle as connect, type NodePgDatabase } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, timestamp } from 'drizzle-orm/pg-core'
@@ -171,7 +172,9 @@ if (engines.some(({ name }) => name === 'pglite')) {
     })
     await using app = await startTestSystem(system('app', { services: [declared] }))
 
-    await assert.rejects(app.client(shop).run({}), /would also undo a write/)
+    await assert.rejects(app.client(shop).run({}), (error) =>
+      inspect(error, { depth: 5 }).includes('would also undo a write'),
+    )
   })
 
   test('an installed PGlite package adds its extension to the embedded database', async () => {

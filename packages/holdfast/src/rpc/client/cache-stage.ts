@@ -47,6 +47,7 @@ import {
   type PositionToken,
 } from '../../db/positions/index.ts'
 import { type ExchangedPositions, isRecentEnough, positionsForCaller } from './cached-positions.ts'
+import { isReadYourWrites } from './positions.ts'
 import { isCallerError, withFullDeadline } from './call-stages.ts'
 import { type Degradation, staleDegradation } from '../protocol/degraded.ts'
 
@@ -101,7 +102,10 @@ class CachingClient {
 
   async execute(call: CallContext): Promise<CallResult> {
     const key = this.#computeKey(call)
-    if (key === undefined) return this.#next(call)
+    // Nothing says which writes such a caller needs, so no shared response is recent enough.
+    const needsLatest =
+      isReadYourWrites(this.#runtime.reference) && call.positions?.receipts?.some(isUnknownWrites)
+    if (key === undefined || needsLatest === true) return this.#next(call)
     const query = { key, nowMs: call.nowMs, untilMs: call.untilMs }
     const lookup = this.#cache.lookup(query, (cached) => this.#accepts(call, cached))
     switch (lookup.decision) {
@@ -116,6 +120,7 @@ class CachingClient {
         const shared = this.#start(call, lookup.lead)
         const result = await this.#wait(call, lookup.lead, shared)
         this.#absorb(call, shared.session.changes())
+        call.positions?.session.receipts.add(shared.session.receipts.all)
         return this.#applyStaleIfError(call, key, result)
       }
       case 'join': {
@@ -153,7 +158,6 @@ class CachingClient {
     const freshness = reference.operation.kind === 'query' && reference.operation.freshness
     if (positions === undefined || (freshness !== 'primary' && freshness !== 'read-your-writes'))
       return true
-    if (freshness === 'read-your-writes' && positions.receipts?.some(isUnknownWrites)) return false
     return isRecentEnough(reference, exchanged, positions.sent)
   }
 
