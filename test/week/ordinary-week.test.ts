@@ -13,6 +13,8 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
   const system = createWeekSystem((kind, item) => vendor.receive({ kind, item }))
   const options = {
     instances: { office: 2 },
+    // As in a generated deployment. The default fits a platform that allows 10 seconds, which the slow calls exceed.
+    environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' },
     // This also raises the simulator's limit of steps, which thousands of items exceed.
     maxTimerWaits: 3_000,
     allow: {

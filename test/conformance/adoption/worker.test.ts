@@ -129,3 +129,36 @@ test("jobs use the search path that the pool's hook sets", async (t) => {
   while ((await worker.jobs.get(welcome, id))?.status !== 'completed') await sleep(20)
   assert.deepEqual((await app.pool.query('table staging.mail')).rows, [{ text: 'staged' }])
 })
+
+test('a worker without work and a job without its declaration are refused', async () => {
+  await using app = await openApplication()
+  const { pool } = app
+
+  await assert.rejects(startWorker({ pool, jobs: [] }), /has no job, workflow or schedule/)
+  await assert.rejects(
+    jobsIn({ query: async () => assert.fail() }).enqueue<string>({ name: 'welcome' }, 'ada'),
+    /pass the declaration of 'welcome'/,
+  )
+})
+
+test('concurrent requests add no job to a running one with ignore-until-finished', async (t) => {
+  await using app = await openApplication()
+  const [started, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const sweep = job({
+    name: 'sweep',
+    input: z.null(),
+    onDuplicate: 'ignore-until-finished',
+    run: () => (started.resolve(), released.promise),
+  })
+  const { jobs, drain } = await startWorker({ pool: app.pool, environment, jobs: [sweep] })
+  t.after(drain)
+  const enqueue = () => jobs.enqueue(sweep, null, { uniqueKey: 'all' })
+
+  const results = await Promise.all(Array.from({ length: 20 }, enqueue))
+  await started.promise
+  results.push(...(await Promise.all(Array.from({ length: 20 }, enqueue))))
+  released.resolve()
+
+  assert.equal(new Set(results.map(({ id }) => id)).size, 1)
+  assert.equal(results.filter(({ isNew }) => isNew).length, 1)
+})

@@ -68,6 +68,11 @@ const TRANSACTION = { timeoutMs: 30_000 }
 export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
   assertKnownOptions('startWorker', options, OPTIONS)
   const system = workerSystem(options)
+  if (system.services.every(({ jobs }) => jobs.length === 0))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: '`startWorker` has no job, workflow or schedule to run',
+      fix: 'List them. A process that only enqueues needs no worker, and uses `jobsIn`.',
+    })
   const connection = options.pool && (await readPool(options.pool))
   const given = options.environment ?? process.env
   // The application's own PORT may be a pipe, and no load balancer waits for a worker.

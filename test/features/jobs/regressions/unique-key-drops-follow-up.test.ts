@@ -2,7 +2,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Job, job, type JobWriter, type SqlExecutor } from 'holdfast'
-import { database, defaults, log, mail, simulateJobs, sleep } from '../simulated-rig.ts'
+import {
+  database,
+  defaults,
+  log,
+  mail,
+  type SimulatedJobs,
+  simulateJobs,
+  sleep,
+} from '../simulated-rig.ts'
 
 const KEY = { uniqueKey: 'document' }
 
@@ -60,3 +68,30 @@ for (const onDuplicate of ['ignore', 'replace'] as const) {
       })
     })
 }
+
+test('ignore-until-finished: no job follows one that is running or waits for a retry', async () => {
+  const started: number[] = []
+  const sweep = job(mail, database, {
+    ...defaults,
+    onDuplicate: 'ignore-until-finished',
+    retry: ['10s'],
+    async run({ input }) {
+      started.push(input)
+      await sleep(2_000)
+      if (started.length === 1) throw new Error('the vendor is down')
+    },
+  })
+  const script = async (rig: SimulatedJobs): Promise<void> => {
+    const areNew: boolean[] = []
+    for (const [input, thenMs] of [1_000, 3_000, 30_000, 0].entries()) {
+      await rig.handle(async ({ jobs }) => {
+        areNew.push((await jobs.enqueue(sweep, input, KEY)).isNew)
+      })
+      await sleep(thenMs)
+    }
+    assert.deepEqual(areNew, [true, false, false, true])
+    await sleep(5_000)
+    assert.deepEqual(started, [0, 0, 3])
+  }
+  await simulateJobs(sweep, script, { allowed: /the vendor is down/ })
+})

@@ -416,6 +416,7 @@ function createServiceMain(
       (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
       { service: costed, system, world, connections: pool, watch: (handle) => handle },
     )
+    const graceMs = options.environment?.['HOLDFAST_SHUTDOWN_GRACE_MS']
     const host = createServiceHost({
       ...parts,
       service: withStatementStacks(parts.service),
@@ -432,6 +433,7 @@ function createServiceMain(
       onEmitted: (event) => options.observers.onEmitted?.(service.name, event),
       access: options.access,
       broker: options.broker?.connect(incarnation),
+      ...(graceMs && { shutdownGraceMs: Number(graceMs) }),
       environment: {
         ...ISSUER_VARIABLES,
         ...stubVariables(system),

@@ -94,7 +94,7 @@ export interface SimulateOptions {
   readonly stubs?: Stubs
   /**
    * The variables that the services' `dependencies` and authenticators read, in place of the real
-   * environment.
+   * environment. `HOLDFAST_SHUTDOWN_GRACE_MS` applies too.
    *
    * @defaultValue only the `HOLDFAST_JWT_*` variables that trust the workload's `token`, and the
    *   `HOLDFAST_URL_<NAME>` of each stub

@@ -286,7 +286,7 @@ function readInteger(
 ): number {
   const text = environment[name]
   if (text === undefined || text === '') return fallback
-  const value = /^\d{1,6}$/.test(text) ? Number(text) : Number.NaN
+  const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
   problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
   return fallback

@@ -59,16 +59,17 @@ export interface JobOptions<
    */
   readonly key?: (input: OutputOf<I>) => string
   /**
-   * What happens to an earlier job with the same `uniqueKey` that has not started. If it has, the new job is
-   * enqueued, and starts after the earlier one has ended.
+   * What happens if an unfinished job has the same `uniqueKey`.
    *
-   * - `'ignore'`: it keeps its input and options, and starts after this transaction has committed.
-   * - `'replace'`: it gets the new input, options and principal. With a `delay`, this debounces. An earlier
-   *   job that has started is canceled instead of being retried.
+   * - `'ignore'`: if it has not started, it keeps its input and options, and starts after this transaction has
+   *   committed. Otherwise the new job is enqueued, and starts after the earlier one has ended.
+   * - `'replace'`: likewise, but it gets the new input, options and principal. With a `delay`, this debounces. An
+   *   earlier job that has started is canceled instead of being retried.
+   * - `'ignore-until-finished'`: nothing is enqueued, even if it is running and so cannot see this transaction's changes.
    *
    * @defaultValue 'ignore'
    */
-  readonly onDuplicate?: 'ignore' | 'replace'
+  readonly onDuplicate?: Job['onDuplicate']
   /** How long a finished job is kept. @defaultValue '7d' */
   readonly retention?: Duration
   /** The version of the input's schema. Older releases do not run a newer one. @defaultValue 1 */
@@ -100,7 +101,7 @@ export interface Job<Input = never, Result = unknown>
   readonly retry: RetryPolicy
   readonly key?: ((input: never) => unknown) | undefined
   readonly onFailed?: ((context: never) => unknown) | undefined
-  readonly onDuplicate: 'ignore' | 'replace'
+  readonly onDuplicate: 'ignore' | 'replace' | 'ignore-until-finished'
   readonly retentionMs: number
   readonly version: number
   readonly upcast: Upcasters
@@ -190,7 +191,7 @@ export function job(...args: unknown[]): Job {
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`
   assertKnownOptions(where, options, OPTIONS)
-  assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace'])
+  assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace', 'ignore-until-finished'])
   const declared: Job = {
     name,
     ...owner,
