@@ -11,16 +11,18 @@ after(() => app.stop())
 
 const DRAFT = { title: 'On engines', description: 'Notes', body: 'Text' }
 
-/** Returns a function that sends requests such as `GET /user`, and keeps cookies as a browser does. */
+/** Returns a function that sends requests such as `GET /user`, and carries receipts as a generated client does. */
 function browser(token?: string) {
-  const cookies = new Map<string, string>()
+  const receipts = new Set<string>()
   return async (route: string, json?: object) => {
     const [method = '', path] = route.split(' ')
-    const headers = new Headers({ cookie: [...cookies.values()].join('; ') })
+    const headers = new Headers({ 'holdfast-receipts': [...receipts].join() || 'none' })
     if (token !== undefined) headers.set('authorization', `Token ${token}`)
     const response = await app.fetch(`/api${path}`, { method, headers, json })
-    for (const each of response.headers.getSetCookie())
-      cookies.set(each.replace(/=.*/, ''), each.replace(/;.*/, ''))
+    for (const entry of response.headers.get('holdfast-receipts')?.split(/,\s*/) ?? []) {
+      if (entry.startsWith('-')) receipts.delete(entry.slice(1))
+      else receipts.add(entry)
+    }
     return { status: response.status, ...JSON.parse((await response.text()) || '{}') }
   }
 }

@@ -150,9 +150,9 @@ test('concurrent requests add no job to a running one with ignore-until-finished
     onDuplicate: 'ignore-until-finished',
     run: () => (started.resolve(), released.promise),
   })
-  const { jobs, drain } = await startWorker({ pool: app.pool, environment, jobs: [sweep] })
-  t.after(drain)
-  const enqueue = () => jobs.enqueue(sweep, null, { uniqueKey: 'all' })
+  const worker = await startWorker({ pool: app.pool, environment, jobs: [sweep] })
+  t.after(() => worker.drain())
+  const enqueue = () => worker.jobs.enqueue(sweep, null, { uniqueKey: 'all' })
 
   const results = await Promise.all(Array.from({ length: 20 }, enqueue))
   await started.promise

@@ -161,14 +161,14 @@ test('the grace period covers the delay, the deadlines and the deliveries', () =
 })
 
 test('pools fit the connection limit while every replica is being replaced', () => {
-  // Two services with four pods each, and two connections besides the pool.
+  // Two services with four pods each, and one connection besides the pool. The subscriber has a second.
   assert.deepEqual(
-    [96, 95, 32].map((max) => poolSize(max)),
+    [92, 91, 28].map((max) => poolSize(max)),
     ['10', '9', '2'],
   )
-  assert.throws(() => poolSize(31), /can open 32 database connections during a rollout/)
+  assert.throws(() => poolSize(27), /can open 28 database connections during a rollout/)
   assert.equal(poolSize(48, { stockLevels: { database: { cidrs: ['10.1.0.0/24'] } } }), '10')
-  assert.equal(poolSize(48, { stockLevels: { replicas: 1, poolSize: 2 } }), '8')
+  assert.equal(poolSize(48, { stockLevels: { replicas: 1, poolSize: 2 } }), '9')
 })
 
 test('secrets appear only as references', () => {

@@ -64,7 +64,7 @@ test('jobs that return within the grace period, or just after it, complete', asy
 
 test('a shutdown waits for a commit that is being retried', async () => {
   const { send } = declare()
-  await simulateJobs(send, async (rig) => {
+  const script = async (rig: SimulatedJobs): Promise<void> => {
     await rig.enqueue([2_000])
     await sleep(1_000)
     await Promise.all([
@@ -72,7 +72,8 @@ test('a shutdown waits for a commit that is being retried', async () => {
       withTableLock(rig.cluster.db, 'log', () => sleep(15_000)),
     ])
     assert.deepEqual(await rig.lines(), ['2000'])
-  })
+  }
+  await simulateJobs(send, script, { environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' } })
 })
 
 test('a function that stops early at the end of the grace period is logged, and runs again', async () => {

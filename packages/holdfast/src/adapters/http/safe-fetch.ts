@@ -50,8 +50,12 @@ const closers = new WeakMap<Fetch, () => Promise<void>>()
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
  * @example
  * const endpoints = safeFetch('endpoints', { timeout: '10s' })
- * // In a job of a service that lists it in `dependencies`:
- * const response = await use(endpoints)(input.url, { method: 'POST', body, signal })
+ * // List `endpoints` in the `dependencies` of the worker or the service.
+ * const ping = job({
+ *   name: 'ping',
+ *   input: z.url(),
+ *   run: async ({ input, use, signal }) => void (await use(endpoints)(input, { signal })),
+ * })
  */
 export function safeFetch(name: string, options: SafeFetchOptions = {}): Dependency<Fetch> {
   assertKnownOptions('safeFetch', options, ['timeout', 'maxResponseBytes'])

@@ -28,8 +28,7 @@ export interface RawRoute extends Command<
  * @throws HF_DECLARATION_INVALID if the path is invalid. `system` throws it if another route can match the same path.
  * @example
  * const accounts = contract('accounts', { auth: rawRoute('/api/auth/*') })
- * // In the service's handlers:
- * auth: ({ request, use }) => use(auth).handler(request)
+ * // Its handler can be `({ request, use }) => use(auth).handler(request)`.
  */
 export function rawRoute(path: `/${string}`): RawRoute {
   if (!/^(?:\/[\w.~-]+)+(?:\/\*)?$/.test(path))
