@@ -3,7 +3,7 @@
  */
 import { fileURLToPath } from 'node:url'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { simulateEach } from '../../packages/dev/src/sim/index.ts'
+import { Campaign, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
 import { applicationBugs, bugs } from './bugs.ts'
 
@@ -30,10 +30,12 @@ async function collectFailures(
 ): Promise<readonly string[]> {
   const { system, scenario } = await loadTarget(path, { generate })
   const failed: string[] = []
+  const campaign = new Campaign()
   for (let seed = 1; seed <= seeds; seed += 1) {
     const [result] = await simulateEach(system, {
       ...scenario,
       seeds: [seed],
+      campaign,
       postgres: openPgliteMemory,
     })
     for (const { check, detail } of result?.violations ?? [])

@@ -66,6 +66,7 @@ async function findBug(
   // Import these only now, because modules that are already loaded are not patched.
   const { openPgliteMemory: postgres } = await import('../../packages/dev/src/pglite/index.ts')
   const {
+    Campaign,
     diagnose,
     renderReport,
     selectDiagramSteps,
@@ -77,8 +78,11 @@ async function findBug(
   const folder = fileURLToPath(new URL(`../../${bug.folder}`, import.meta.url))
   const { system, scenario } = await loadTarget(folder, { generate })
   const options = { ...scenario, database, postgres }
+  const campaign = new Campaign()
   const run: RunSeeds = async (seeds) =>
-    (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
+    (await simulateEach(system, { ...options, seeds, campaign })).flatMap(
+      ({ violations }) => violations,
+    )
   const { first, seeds } = await findFirstViolation(run, firstSeed)
   if (first === undefined) assertInjected()
   const cpu = cpuSeconds()

@@ -51,7 +51,7 @@ export type {
 
 /**
  * Simulates the system once for each seed. To reproduce a failing run exactly, pass `seeds:
- * [seed]`.
+ * [seed]`, and the violation's `sequence` if the workload was generated.
  *
  * Assert that `violations` is empty. Besides the scenario's own checks, it lists handler failures
  * that no injected fault explains, and operations of the workload that produced no result in any

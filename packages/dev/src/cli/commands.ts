@@ -168,7 +168,10 @@ function addSimCommand(cli: Command): void {
     .command('sim')
     .description('search for failures by simulating the system with injected faults, once per seed')
     .argument(...TARGET_ARGUMENT)
-    .option('--seeds <count>', 'number of seeds to run', '100')
+    .option(
+      '--seeds <count>',
+      'number of seeds to run (default: 100, or about a minute without a workload)',
+    )
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
     .option(

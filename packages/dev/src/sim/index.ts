@@ -39,7 +39,11 @@ export {
   parseReproToken,
   formatReproToken,
 } from './explain/shrink/repro-token.ts'
-export { shrink, type ShrinkResult } from './explain/shrink/shrink.ts'
+export type { ShrinkControl } from './explain/shrink/shrink-generated.ts'
+export { Campaign, type Corpus } from './run/campaign.ts'
+export { encodeSequence } from './requests/sequence.ts'
+export { shrink } from './explain/shrink/shrink.ts'
+export type { ShrinkResult } from './explain/shrink/shrink-result.ts'
 export { shrinkSimplest, selectSimplestViolation } from './explain/shrink/simpler-seed.ts'
 export { isSameCheck } from './explain/shrink/trial-runner.ts'
 export { prepareSimulation, simulate, simulateEach } from './run/simulate.ts'

@@ -8,13 +8,19 @@ import { type Bug, createTheater } from './theater.ts'
 
 const SEEDS_MAX = 10
 
-async function run(onlyStage: Violation['stage'], seed: number, bug?: Bug, allow = {}) {
-  const options = { seeds: [seed], onlyStage, allow }
+async function run(onlyStage: Violation['stage'], seed: number, bug?: Bug, more = {}) {
+  const options = { seeds: [seed], onlyStage, ...more }
   return (await simulate(createTheater(bug), options)).violations[0]
 }
 
 for (const [bug, onlyStage, detail, option, operation] of [
-  ['unlocked-seats', 'races', /theater\.shows.* every serial order/, 'races', 'theater.book'],
+  [
+    'unlocked-seats',
+    'races',
+    /theater\.(?:shows|bookings).* every serial order/,
+    'races',
+    'theater.book',
+  ],
   ['repeated-charge', 'effects', /bank\.requests differ/, 'effects', 'theater.donate'],
   ['kept-seats', 'compensations', /theater\.shows\.seats was/, 'compensations', 'theater.sponsor'],
   ['read-by-colleague', 'access', /another user read/, 'shared', 'theater.get'],
@@ -29,6 +35,11 @@ for (const [bug, onlyStage, detail, option, operation] of [
     assert.match(found.detail, detail)
     assert.ok(found.evidence?.at(-1)?.endsWith(`allow: { ${option}: ['${operation}'] }`))
     assert.equal(await run(onlyStage, found.seed), undefined)
-    assert.equal(await run(onlyStage, found.seed, bug, { [option]: [operation] }), undefined)
+    const allow = { [option]: [operation] }
+    assert.equal(await run(onlyStage, found.seed, bug, { allow }), undefined)
+    assert.equal(
+      await run(onlyStage, found.seed, bug, { allow, sequence: found.sequence }),
+      undefined,
+    )
   })
 }

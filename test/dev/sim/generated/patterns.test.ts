@@ -115,7 +115,7 @@ test('a public row, a link, a default response and a random color are no finding
 
 for (const [bug, onlyStage, check, recorded] of [
   ['unchecked-parent', 'access', 'boards.getCard keeps users apart', 2],
-  ['shared-cache', 'access', 'boards.get keeps users apart', 3],
+  ['shared-cache', 'access', 'boards.get keeps users apart', 2],
   ['repeated-number', 'races', 'boards.draw has no race', 1],
 ] as const) {
   test(`${bug} is found`, async () => {

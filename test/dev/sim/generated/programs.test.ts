@@ -66,7 +66,7 @@ test("a recording of the project's tests has no credentials, and is enough to fi
   assert.equal(code, 1, output)
   assert.match(
     output,
-    /another user read a row of app\.notes[^]*holdfast replay hf1\.1\.none\.c[\d_-]+\.access/,
+    /another user read a row of app\.notes[^]*holdfast replay hf1\.1\.none\.access\.q/,
   )
   assert.match(await readFile(files.url('.holdfast/sim/1.html'), 'utf8'), /As another user:/)
 })

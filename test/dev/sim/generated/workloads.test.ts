@@ -11,7 +11,7 @@ import { createTheater } from './theater.ts'
 
 test('a correct system passes every check, and each of its operations succeeds', async () => {
   const { exercised, ...result } = await simulate(createTheater(), {
-    seeds: byLevel({ push: 2, full: 4 }),
+    seeds: byLevel({ push: 5, full: 10 }),
   })
 
   assertProtected(result, ['response-loss'])
@@ -33,7 +33,7 @@ test('a seed has the same runs each time', async () => {
 
 test('a race shrinks to two requests with the smallest values, and its token replays', async () => {
   const system = createTheater('unlocked-seats')
-  const { violations } = await findFailure({ recorded: 1, searchUpTo: 3 }, (seeds) =>
+  const { violations } = await findFailure({ recorded: 2, searchUpTo: 3 }, (seeds) =>
     simulate(system, { seeds, faults: [] }),
   )
   const [violation] = violations
@@ -61,7 +61,11 @@ test('a setup, a field and an invariant can be added to the generated requests',
       setup: async (w) => ({
         ada: { headers: { authorization: `Bearer ${w.token({ sub: 'ada', tenant: 'acme' })}` } },
       }),
-      fields: { show: () => 'faust', 'theater.book.seats': () => 3 },
+      fields: {
+        show: () => 'faust',
+        'theater.book.seats': () => 3,
+        'theater.sponsor.show': () => 'none',
+      },
     },
     always: {
       'Ada has not booked': async ({ sql }) =>

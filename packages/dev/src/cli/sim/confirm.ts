@@ -32,15 +32,21 @@ export interface Confirmation {
 
 /** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
 export function unshrunkToken(
-  { seed, plan, faults, database, stage }: Violation,
+  { seed, plan, faults, database, stage, sequence }: Violation,
   scenario: ScenarioPath,
 ): string {
+  const plain = sequence === undefined ? String(seed) : `${seed}.q${sequence}`
   if (plan === undefined && (faults.length > 0 || stage !== undefined))
     // A plain seed runs on the scenario's engine, which `--database` may have replaced.
-    return scenario.database === 'pglite'
-      ? `${seed}.pglite`
-      : appendDatabase(String(seed), database)
-  const whole = { faults: plan ?? [], halvings: {}, clients: undefined, operations: undefined }
+    return scenario.database === 'pglite' ? `${plain}.pglite` : appendDatabase(plain, database)
+  const generated = stage && sequence && { stage, sequence }
+  const whole = {
+    faults: plan ?? [],
+    halvings: {},
+    clients: undefined,
+    operations: undefined,
+    ...generated,
+  }
   return appendDatabase(formatReproToken(seed, whole, plan ? 'planned' : 'drawn'), database)
 }
 

@@ -8,7 +8,7 @@ const LISTED_MAX = 8
 
 type Counts = Readonly<Record<string, number>>
 
-/** Returns the lines of the summary. With `coverage`, it also lists each directed fault that was not tried. */
+/** Returns the lines of the summary. After a failure, it has only the notes, unless `coverage` is set. */
 export function formatExercised(
   result: SimulationResult,
   { coverage }: { readonly coverage: boolean },
@@ -18,8 +18,9 @@ export function formatExercised(
     operations = countSuccesses(outcomes),
     statements,
     checks = {},
-    faults,
+    attacks,
     errors = {},
+    obstacles = {},
     trace = {},
     notes = {},
     uncompared = {},
@@ -41,12 +42,12 @@ export function formatExercised(
     workflows.length > 0 && `${formatShare(reached)} workflows ran`,
     statements && `${Object.keys(statements).length} distinct statements`,
     `${writes} writes`,
-    faults && `${formatShare(faults)} directed faults tried`,
+    attacks && `${formatShare(attacks)} attacks tried`,
   ]
   const summary = `${paint('dim', 'exercised')}  ${parts.filter(Boolean).join(', ')}`
   if (result.exercised === undefined) return [summary]
   const withStatuses = (name: string): string =>
-    `${name}  ${formatCounts(outcomes[name] ?? {}) || 'not reached'}`
+    `${name}  ${obstacles[name] ?? (formatCounts(outcomes[name] ?? {}) || 'not reached')}`
   return [
     summary,
     `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
@@ -54,7 +55,7 @@ export function formatExercised(
     ...formatList('never reached', listMissed(reached)),
     ...formatList('not compared', Object.keys(uncompared)),
     ...formatList('server error', Object.values(errors)),
-    ...formatList('not tried', coverage ? listMissed(faults ?? {}) : []),
+    ...formatList('not tried', listMissed(attacks ?? {})),
     ...warnings,
   ]
 }

@@ -7,13 +7,14 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openPgliteMemory } from '../../pglite/index.ts'
-import type { System } from 'holdfast/internal'
+import { nodeClock, print, type System } from 'holdfast/internal'
 import {
   listEvidence,
   renderReport,
   appendCodeHash,
   selectDiagramSteps,
   type Scenario,
+  type ShrinkControl,
   type ShrinkResult,
   shrinkSimplest,
   selectSimplestViolation,
@@ -87,6 +88,9 @@ export interface ReportControl {
   readonly onConfirmed: (confirmation: Confirmation) => void
 }
 
+/** After this time, the shrinking of a generated workload starts no further trial. */
+const SHRINK_MS_MAX = 20_000
+
 const NOT_SHRUNK = {
   stopped: ['The run was not shrunk, because the command was interrupted.'],
   leak: [
@@ -106,7 +110,13 @@ export async function buildFailureReport(
 ): Promise<FailureReport | undefined> {
   const stop = new AbortController()
   const stopped = AbortSignal.any([signal, stop.signal])
-  const shrinking = shrinkUntil(stopped, target, selectSimplestViolation(violations), progress)
+  const first = Promise.withResolvers<ShrinkResult | undefined>()
+  const untilMs = nodeClock.monotonicMs() + SHRINK_MS_MAX
+  const shrinking = shrinkUntil(stopped, target, selectSimplestViolation(violations), {
+    progress,
+    onSmaller: first.resolve,
+    isOutOfTime: () => nodeClock.monotonicMs() > untilMs,
+  }).finally(() => first.resolve(undefined))
   const worker = new Worker(target)
   try {
     shrinking.catch(() => {})
@@ -117,6 +127,7 @@ export async function buildFailureReport(
     // The shrinker runs many seeds in this process, so leaking state would mislead it.
     if (confirmation.leak !== undefined)
       return await reportUnshrunk(target, chosen, NOT_SHRUNK.leak)
+    printFirstAnswer(await first.promise, progress)
     const ready = worker.run(undefined, stopped)
     ready.catch(() => {})
     const shrunk = await shrinking
@@ -137,11 +148,20 @@ export async function buildFailureReport(
   }
 }
 
+/** It uses standard error, like other progress, so that it also appears with `--json`. */
+function printFirstAnswer(found: ShrinkResult | undefined, progress: Progress): void {
+  if (found === undefined || found.clients?.length === 0) return
+  progress.clear()
+  const [what, , cause] = summarizeFailure(found)
+  const lines = [what, cause, ...(found.result.violations[0]?.evidence ?? [])]
+  print(['Confirmed. A smaller example follows.', ...lines].join('\n  '), process.stderr)
+}
+
 async function shrinkUntil(
   signal: AbortSignal,
   { system, scenario }: SimTarget,
   violation: Violation | undefined,
-  progress: Progress,
+  { progress, ...control }: ShrinkControl & { readonly progress: Progress },
 ): Promise<ShrinkResult | undefined> {
   if (violation === undefined) return undefined
   const { seed, plan } = violation
@@ -150,7 +170,12 @@ async function shrinkUntil(
     count()
     signal.throwIfAborted()
   }
-  const options = { ...toSimulateOptions(scenario, [seed]), ...(plan && { plan }), onRun }
+  const options = {
+    ...toSimulateOptions(scenario, [seed]),
+    ...(plan && { plan }),
+    ...control,
+    onRun,
+  }
   return shrinkSimplest(system, options, violation).catch((error: unknown) => {
     if (!signal.aborted) throw error
     return undefined

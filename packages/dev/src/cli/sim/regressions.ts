@@ -57,19 +57,35 @@ export async function loadRegressionSeeds(
   folder: string,
   scenario: string,
 ): Promise<readonly number[]> {
-  const qualified = qualifyName(folder, scenario)
-  const committed = await readSeeds(join(folder, 'seeds.txt'), [scenario, qualified])
-  const saved = await readSeeds(join(RESULTS_FOLDER, 'seeds.txt'), [qualified])
-  return [...new Set([...committed, ...saved])].slice(-SEEDS_MAX)
+  const lines = await readLines(folder, scenario)
+  return [...new Set(lines.map(([, seed]) => Number(seed)))].slice(-SEEDS_MAX)
 }
 
-async function readSeeds(file: string, names: readonly string[]): Promise<readonly number[]> {
-  const text = await readFile(file, 'utf8').catch(() => '')
-  return text
+/** Returns the tokens of its generated workloads that failed before. Their seeds alone would choose other requests. */
+export async function loadRegressionTokens(
+  folder: string,
+  scenario: string,
+): Promise<readonly string[]> {
+  const tokens = (await readLines(folder, scenario)).map(([, , token = '']) => token)
+  return [...new Set(tokens.filter((each) => each.includes('.q')))].slice(-SEEDS_MAX)
+}
+
+async function readLines(
+  folder: string,
+  scenario: string,
+): Promise<readonly (readonly string[])[]> {
+  const qualified = qualifyName(folder, scenario)
+  return [
+    ...(await readFileLines(join(folder, 'seeds.txt'), [scenario, qualified])),
+    ...(await readFileLines(join(RESULTS_FOLDER, 'seeds.txt'), [qualified])),
+  ]
+}
+
+async function readFileLines(file: string, names: readonly string[]): Promise<readonly string[][]> {
+  return (await readFile(file, 'utf8').catch(() => ''))
     .split('\n')
     .map((line) => line.split(',').map((part) => part.trim()))
     .filter(([name = '', seed = '']) => names.includes(name) && /^\d+$/.test(seed))
-    .map(([, seed]) => Number(seed))
 }
 
 /** Saves a failing seed unless it is already listed. The results folder must exist. */
@@ -85,5 +101,6 @@ export async function saveRegressionSeed(found: {
   const file = join(RESULTS_FOLDER, 'seeds.txt')
   const known = await readFile(file, 'utf8').catch(() => '')
   const line = `${scenario}, ${seed}, ${token}, ${check}\n`
-  if (!known.includes(`${scenario}, ${seed}, `)) await appendFile(file, line)
+  const identity = token.includes('.q') ? token.replace(/\.v\w{8}$/, '') : `${scenario}, ${seed}, `
+  if (!known.includes(identity)) await appendFile(file, line)
 }

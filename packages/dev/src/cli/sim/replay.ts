@@ -74,15 +74,18 @@ export function parseReplayArgument(seedOrToken: string): {
   readonly plan?: readonly string[]
   readonly onlyClients?: readonly number[]
   readonly operationsMax?: number
+  readonly sequence?: string
   readonly database?: 'pglite' | 'postgres'
 } {
   const repro = parseReproToken(seedOrToken)
   if (repro === undefined) {
-    const [, digits = seedOrToken, engine] = /^(\d+)\.(pg|pglite)$/.exec(seedOrToken) ?? []
-    const seeds = [parseInteger('SEED', digits, 2 ** 32)]
-    return engine === undefined
-      ? { seeds }
-      : { seeds, database: engine === 'pg' ? 'postgres' : 'pglite' }
+    const [, digits = seedOrToken, sequence, engine] =
+      /^(\d+)(?:\.q([\w-]+))?(?:\.(pg|pglite))?$/.exec(seedOrToken) ?? []
+    return {
+      seeds: [parseInteger('SEED', digits, 2 ** 32)],
+      ...(sequence && { sequence }),
+      ...(engine && { database: engine === 'pg' ? 'postgres' : 'pglite' }),
+    }
   }
   const { seed, onlyFaults, plan, onlyClients, operationsMax, database } = repro
   return {

@@ -67,7 +67,7 @@ export function printSummary(
  */
 export function printUnshrunkReplay(target: SimTarget, violations: readonly Violation[]): void {
   const violation = selectSimplestViolation(violations)
-  if (violation === undefined) return
+  if (violation === undefined || violation.sequence !== undefined) return
   const command = formatReplayCommand(unshrunkToken(violation, target), target)
   print(
     `Shrinking seed ${violation.seed}, which can take minutes. To see the whole run now: ${command}`,

@@ -13,7 +13,9 @@ export interface ProgramFacts extends Partial<Command> {
   /** The HTTP hosts that the program may call. */
   readonly outboundHosts?: readonly string[]
   readonly schema?: string | undefined
+  /** A path of the server if it starts with a slash. */
   readonly openapi?: string | undefined
+  readonly fakes?: readonly { readonly name: string; readonly file: string }[]
   readonly setup?: readonly Command[]
   readonly seeds?: readonly Command[]
   readonly routes?: readonly string[]
@@ -80,7 +82,12 @@ function suggestHosts({ outboundHosts = [], refusedHosts = [] }: ProgramFacts): 
 
 function describeProgram(facts: ProgramFacts): readonly string[] {
   const { entry, args = [], cwd, schema, setup = [], seeds = [], envFile, env = {} } = facts
-  const scripts = [...setup.map(formatScript), ...seeds.map((each) => `// ${formatScript(each)}`)]
+  const scripts = [
+    ...setup.map(formatScript),
+    ...seeds.map((each, index) => `${index === 0 ? '' : '// '}${formatScript(each)}`),
+  ]
+  const mocks = (facts.fakes ?? []).map(({ name, file }) => `${name}: ${toUrl(file)},`)
+  const { openapi = 'openapi.yaml' } = facts
   const variables = Object.entries(env).map(([key, value]) => `${key}: ${quote(value)},`)
   return [
     `entry: ${toUrl(entry)},`,
@@ -89,10 +96,11 @@ function describeProgram(facts: ProgramFacts): readonly string[] {
     ...(setup.length > 0
       ? []
       : [`${schema === undefined ? '// ' : ''}schema: ${toUrl(schema ?? 'schema.sql')},`]),
-    `${facts.openapi === undefined ? '// ' : ''}openapi: ${toUrl(facts.openapi ?? 'openapi.yaml')},`,
+    `${facts.openapi === undefined ? '// ' : ''}openapi: ${openapi.startsWith('/') ? quote(openapi) : toUrl(openapi)},`,
     ...list('setup: [', scripts, '],'),
     ...(envFile === undefined ? [] : [`envFile: ${toUrl(envFile)},`]),
     ...list('env: {', variables, '},'),
+    ...list('mocks: {', mocks, '},'),
   ]
 }
 

@@ -1,5 +1,5 @@
 /**
- * Chooses the runs of `holdfast sim`, and merges their results.
+ * Chooses the runs of `holdfast sim` for a scenario with a workload, and merges their results.
  *
  * A run without faults comes first, because a failure in it is the quickest to find and to explain.
  * Seeds that failed before come next. With a number of seeds, neither kind is counted or hashed. Nor are
@@ -26,12 +26,13 @@ import {
 import {
   appendDatabase,
   chooseNeglectedFaults,
+  encodeSequence,
   formatReproToken,
   mergeSummaries,
   type SimulationResult,
   summarize,
 } from '../../sim/index.ts'
-import { Corpus } from './corpus.ts'
+import { SeedCorpus } from './seed-corpus.ts'
 import type { SimTarget } from './failure-report.ts'
 import { estimateRemaining, type Progress } from './progress.ts'
 import { qualifyName, loadRegressionSeeds } from './regressions.ts'
@@ -116,7 +117,7 @@ export async function searchSeeds(
 }
 
 /** Repeats the first seed with single faults at the places that the seeds have neglected. */
-async function directFaults(
+export async function directFaults(
   { scenario, keepGoing, progress }: Search,
   workers: Workers,
   {
@@ -133,9 +134,13 @@ async function directFaults(
   const isCovered = scenario.workload === undefined && scenario.programs === undefined
   if (isCovered || seeds.length < DIRECTED.seedsMin || scenario.faults?.length === 0)
     return { found: [], failure: undefined }
+  const onlyStart = scenario.workload === undefined && {
+    stage: 'faults' as const,
+    sequence: encodeSequence({ steps: [], attacks: [] }),
+  }
   const toToken = (faults: readonly string[]): string =>
     appendDatabase(
-      formatReproToken(seeds[0] ?? 1, { ...NO_FAULTS, faults }, 'planned'),
+      formatReproToken(seeds[0] ?? 1, { ...NO_FAULTS, faults, ...onlyStart }, 'planned'),
       scenario.database,
     )
   const control = { signal, keepGoing, onResult: progress.countRuns('directing faults') }
@@ -157,10 +162,15 @@ async function directFaults(
   return { found, failure, directedRuns: results.size }
 }
 
-/** Runs seeds for a duration such as `10m`, starting at `first` or else at a random seed. */
+/** Returns a random first seed. */
+export function chooseFirstSeed(): number {
+  return 1 + randomInteger(nodeRandom, FIRST_SEED_MAX)
+}
+
+/** Runs seeds for a duration such as `10m`. */
 export async function fuzz(
   search: Search,
-  { duration, first }: { readonly duration: string; readonly first: number | undefined },
+  { duration, first }: { readonly duration: string; readonly first: number },
   stop: AbortController,
 ): Promise<SearchOutcome> {
   const startedMs = nodeClock.monotonicMs()
@@ -172,8 +182,7 @@ export async function fuzz(
   const cancel = nodeTimers.after(limitMs, () => stop.abort())
   try {
     const control = { signal: stop.signal, keepGoing: search.keepGoing, onResult }
-    const seed = first ?? 1 + randomInteger(nodeRandom, FIRST_SEED_MAX)
-    const { result, failure } = await runRounds(search, seed, control)
+    const { result, failure } = await runRounds(search, first, control)
     return { result: { ...result, wallMs: elapsedMs() }, failure }
   } finally {
     cancel()
@@ -186,7 +195,7 @@ async function runRounds(
   control: SearchControl,
 ): Promise<SearchOutcome> {
   const { folder, system, scenario } = search
-  const corpus = await Corpus.open(qualifyName(folder, system.name))
+  const corpus = await SeedCorpus.open(qualifyName(folder, system.name))
   const saved = new Set([...(await loadRegressionSeeds(folder, system.name)), ...corpus.seeds])
   const length = search.workers * SEEDS_PER_ROUND
   using workers = new Workers(search, search.workers)
@@ -210,7 +219,7 @@ async function runRounds(
 
 /** Returns the token of the seed's run without faults, unless every seed has such a run anyway. */
 function listFaultlessRun({ scenario }: Search, seed: number): readonly string[] {
-  if (scenario.faults?.length === 0 || scenario.workload === undefined) return []
+  if (scenario.faults?.length === 0) return []
   return [appendDatabase(formatReproToken(seed, NO_FAULTS, 'drawn'), scenario.database)]
 }
 
@@ -219,7 +228,7 @@ function listFaultlessRun({ scenario }: Search, seed: number): readonly string[]
  *
  * @throws HF_USAGE (effect none) unless the text is a duration of at most 24 hours.
  */
-function parseDurationLimit(text: string): number {
+export function parseDurationLimit(text: string): number {
   const limitMs = readDuration(text)
   if (limitMs !== undefined && limitMs > 0 && limitMs <= DURATION_MS_MAX) return limitMs
   throw new HoldfastError('HF_USAGE', {

@@ -23,7 +23,15 @@ import {
 import { useCache } from './cache.ts'
 import { loadTarget } from './load-target.ts'
 import { findUndeclaredEdgesInSimulation } from './undeclared-edges.ts'
-import { fuzz, type Search, type SearchOutcome, searchSeeds } from './search.ts'
+import {
+  chooseFirstSeed,
+  fuzz,
+  parseDurationLimit,
+  type Search,
+  type SearchOutcome,
+  searchSeeds,
+} from './search.ts'
+import { searchGenerated } from './search-generated.ts'
 import { runInterruptibly } from './interruptible.ts'
 import { withVersion } from '../project/revision.ts'
 import { Progress } from './progress.ts'
@@ -35,7 +43,7 @@ import { parseInteger } from '../parse-integer.ts'
 
 interface SimOptions extends Pick<Search, 'generate' | 'fromTrace'> {
   readonly json?: boolean
-  readonly seeds: string
+  readonly seeds?: string
   readonly seed?: string
   readonly workers?: string
   readonly mode: string
@@ -59,6 +67,9 @@ interface SimConfig extends Search {
 }
 
 const WORKERS_MAX = 64
+
+/** Only a generated workload has the limit on time. */
+const DEFAULT = { seeds: '100', duration: '1m' }
 
 /**
  * Runs the command. Exits with 1 if any seed had a violation or used an undeclared edge. Otherwise
@@ -84,7 +95,7 @@ async function readConfig(
 ): Promise<SimConfig> {
   const first =
     options.seed === undefined ? undefined : parseInteger('--seed', options.seed, 2 ** 32)
-  const count = parseInteger('--seeds', options.seeds, 1_000_000)
+  const count = parseInteger('--seeds', options.seeds ?? DEFAULT.seeds, 1_000_000)
   const workers = options.workers ?? String(availableParallelism())
   const database = parseDatabase(options.database)
   if (options.mode !== 'random' && (options.duration ?? options.checkDeterminism) !== undefined)
@@ -150,14 +161,27 @@ function parseDatabase(text: string | undefined): Scenario['database'] {
   })
 }
 
-async function search(config: SimConfig, { duration, mode }: SimOptions): Promise<SearchOutcome> {
+async function search(
+  config: SimConfig,
+  { duration, mode, seeds }: SimOptions,
+): Promise<SearchOutcome> {
   if (mode !== 'random')
     return { result: await runExhaustiveMode(config, mode), failure: undefined }
-  return runInterruptibly(async (stop) =>
-    duration === undefined
+  const first = config.first ?? (duration === undefined ? 1 : chooseFirstSeed())
+  const isDefault = (duration ?? seeds) === undefined
+  const limit = isDefault ? DEFAULT.duration : duration
+  const budget = {
+    first,
+    seeds: duration === undefined ? config.seeds.length : Infinity,
+    ms: limit === undefined ? Infinity : parseDurationLimit(limit),
+    finishesFirstPass: isDefault,
+  }
+  return runInterruptibly(async (stop) => {
+    if (config.scenario.workload === undefined) return searchGenerated(config, budget, stop.signal)
+    return duration === undefined
       ? searchSeeds(config, config.seeds, stop.signal)
-      : fuzz(config, { duration, first: config.first }, stop),
-  )
+      : fuzz(config, { duration, first }, stop)
+  })
 }
 
 async function runExhaustiveMode(config: SimConfig, mode: string): Promise<SimulationResult> {

@@ -47,6 +47,8 @@ export interface SearchControl {
   /** If false, the results end with the first run that has a violation. */
   readonly keepGoing: boolean
   readonly onResult: (result: SeedResult) => void
+  /** No further run starts once this returns true. */
+  readonly isOutOfTime?: () => boolean
 }
 
 type Runner = (run: RunName, signal: AbortSignal) => Promise<SeedResult | undefined>
@@ -71,7 +73,12 @@ export class Workers implements Disposable {
     let failure: unknown
     let [next, end, violations] = [0, runs.length, 0]
     const work = async (runner: Runner): Promise<void> => {
-      while (next < end && violations < VIOLATIONS_MAX && !signal.aborted) {
+      while (
+        next < end &&
+        violations < VIOLATIONS_MAX &&
+        !signal.aborted &&
+        !control.isOutOfTime?.()
+      ) {
         const index = next++
         const result = await runner(runs[index] ?? 0, signal)
         if (result === undefined) return

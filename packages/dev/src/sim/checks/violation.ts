@@ -52,7 +52,8 @@ export const STAGES: readonly Stage[] = [
 ]
 
 /**
- * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options.
+ * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options, and its
+ * `sequence` if it has one.
  */
 export interface Violation {
   readonly seed: number
@@ -64,6 +65,10 @@ export interface Violation {
   readonly evidence?: readonly string[]
   /** The stage that failed, if the workload was generated. */
   readonly stage?: 'serial' | 'trace' | 'compensations' | 'effects' | 'races' | 'access' | 'faults'
+  /** The requests and attacks, in an encoded form, if the workload was generated. */
+  readonly sequence?: string
+  /** The steps of that sequence in which a comparison has found it. */
+  readonly stepIds?: readonly number[]
   /** The edge on which a built-in invariant was violated. */
   readonly edge?: string
   /** The simulated time since the start of the run, in milliseconds. */

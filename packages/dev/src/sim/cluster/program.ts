@@ -56,12 +56,12 @@ export interface Program extends LaunchOptions {
    */
   readonly database?: string
   /**
-   * Its OpenAPI 2.0, 3.0 or 3.1 document, as one local JSON or YAML file. A scenario without a
-   * `workload` generates requests from it.
+   * Its OpenAPI 2.0, 3.0 or 3.1 document, as one local JSON or YAML file, or as the path at which it
+   * serves one in JSON, such as `'/docs-json'`. A scenario without a `workload` generates requests from it.
    *
    * @defaultValue none
    */
-  readonly openapi?: URL
+  readonly openapi?: URL | `/${string}`
 }
 
 /** A program that runs to its end. `onEnd` receives its exit code, or why it crashed. */

@@ -28,20 +28,40 @@ interface Response {
   readonly text: string
 }
 
+/** The request that brings a message to one subscriber. */
+interface Delivery {
+  readonly method: string
+  readonly path: string
+  readonly caller: string
+  readonly headers: Record<string, string>
+  readonly body: Uint8Array
+}
+
 /** What `publishMessage` needs of a workload. */
 interface Publisher {
-  request(
-    service: string,
-    request: {
-      method: string
-      path: string
-      caller: string
-      headers: Record<string, string>
-      body: Uint8Array
-    },
-  ): Promise<Response>
+  request(service: string, request: Delivery): Promise<Response>
   sleep(duration: '200ms'): Promise<void>
   readonly random: { float(): number }
+}
+
+/** Returns the request for the subscriber `target`. Messages with the same `position` are one message. */
+export function toDelivery(
+  declared: NamedOperation<Event>,
+  message: PublishedMessage,
+  { atMs, ...place }: { readonly position: string; readonly atMs: number; readonly target: string },
+): Delivery {
+  const headers = new Map(
+    Object.entries(message.headers ?? {}).map(([name, each]) => [name, toBytes(each)]),
+  )
+  const written = { key: toBytes(message.key ?? null), value: toBytes(message.value), headers }
+  const time = toDate(atMs).toISOString()
+  return {
+    method: 'POST',
+    path: EVENTS_PATH,
+    caller: declared.contract,
+    headers: { 'content-type': EVENT_MEDIA_TYPE },
+    body: writeTopicEnvelope(declared, written, { ...place, time }).body,
+  }
 }
 
 /** Resolves when every subscriber among `services` has committed the message. Throws if one does not. */
@@ -65,23 +85,9 @@ export async function publishMessage(
       .map((each) => [name, each.event] as const),
   )
   if (subscribers.length === 0) throw new Error(`no running service subscribes to ${topic}`)
-  const headers = new Map(
-    Object.entries(message.headers ?? {}).map(([name, each]) => [name, toBytes(each)]),
-  )
-  const written = { key: toBytes(message.key ?? null), value: toBytes(message.value), headers }
-  const place = {
-    position: `${atMs} ${publisher.random.float()}`,
-    time: toDate(atMs).toISOString(),
-  }
+  const position = `${atMs} ${publisher.random.float()}`
   for (const [target, declared] of subscribers) {
-    const { body } = writeTopicEnvelope(declared, written, { ...place, target })
-    const request = {
-      method: 'POST',
-      path: EVENTS_PATH,
-      caller: declared.contract,
-      headers: { 'content-type': EVENT_MEDIA_TYPE },
-      body,
-    }
+    const request = toDelivery(declared, message, { position, atMs, target })
     for (let attempt = 1; ; attempt += 1) {
       const { status, text } = await publisher
         .request(target, request)

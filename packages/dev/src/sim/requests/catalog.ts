@@ -3,13 +3,19 @@
  */
 import { fileURLToPath } from 'node:url'
 import { HoldfastError, type System } from 'holdfast/internal'
+import { isObject } from '../../map/index.ts'
 import { readDocument, readText } from '../node/read-document.ts'
 import type { Allow } from '../checks/verdict/allow.ts'
 import type { Program } from '../cluster/program.ts'
-import { listContractEndpoints, listInternalOperations } from './contract-endpoints.ts'
+import {
+  listContractEndpoints,
+  listInternalOperations,
+  listTopicEndpoints,
+} from './contract-endpoints.ts'
 import { listOpenApiEndpoints } from './openapi-endpoints.ts'
 import type { GenerateOptions } from './options.ts'
 import { listSecretFields, parseRecording, type RecordedStep } from './recording.ts'
+import { parseBody } from './reply.ts'
 import type { Endpoint } from './step.ts'
 import { parseTraces, type TracedRequest } from './traces.ts'
 import { listFieldNames } from './users.ts'
@@ -21,6 +27,8 @@ export interface Catalog {
   /** The names of all operations, including the internal and the recorded ones. */
   readonly operations: readonly string[]
   readonly recordings: readonly (readonly RecordedStep[])[]
+  /** Every endpoint that a step can have, by the name under which it is saved. */
+  readonly callable: ReadonlyMap<string, Endpoint>
   readonly traced: readonly TracedRequest[]
   /** What the sources contain but the simulator cannot use. */
   readonly notes: readonly string[]
@@ -35,15 +43,25 @@ interface CatalogOptions {
 /** Starts a note about a part of a trace. */
 export const NOT_REPRODUCED = 'not reproduced from the trace:'
 
+/** Returns what a program serves at the path in its `openapi`. */
+type ReadServed = (program: Program) => string
+
 /** Reads and validates the sources. @throws HF_CONFIG_INVALID, HF_TRACES_INVALID, HF_USAGE (effect none) */
-export async function loadCatalog(system: System, options: CatalogOptions): Promise<Catalog> {
+export async function loadCatalog(
+  system: System,
+  options: CatalogOptions,
+  readServed: ReadServed,
+): Promise<Catalog> {
   const { programs = {}, generate = {} } = options
-  const all = [...listContractEndpoints(system)]
+  const all = [...listContractEndpoints(system), ...listTopicEndpoints(system)]
   const notes: string[] = []
-  for (const [name, { openapi }] of Object.entries(programs)) {
+  for (const [name, program] of Object.entries(programs)) {
+    const { openapi } = program
     if (openapi === undefined) continue
-    const file = toFile(`programs.${name}.openapi`, openapi)
-    const found = listOpenApiEndpoints(name, await readDocument(file), file)
+    const isServed = typeof openapi === 'string' && openapi.startsWith('/')
+    const place = isServed ? `${name} GET ${openapi}` : toFile(`programs.${name}.openapi`, openapi)
+    const document = isServed ? parseServed(readServed(program), place) : await readDocument(place)
+    const found = listOpenApiEndpoints(name, document, place)
     all.push(...found.endpoints)
     notes.push(...found.notes)
   }
@@ -65,16 +83,15 @@ export async function loadCatalog(system: System, options: CatalogOptions): Prom
       ({ name }) => name,
     ),
     recordings,
+    callable: new Map([
+      ...all.map((each) => [each.name, each] as const),
+      ...recordings.flatMap((steps, index) =>
+        steps.map(({ id, endpoint }) => [`${endpoint.name} ${index}.${id}`, endpoint] as const),
+      ),
+    ]),
     traced: trace?.requests ?? [],
     notes: [
       ...notes,
-      ...system.services.flatMap(({ name, subscriptions }) =>
-        subscriptions.flatMap(({ event: { topic } }) =>
-          topic === undefined
-            ? []
-            : `no message was generated for the topic ${topic.name} of ${name}. Use \`publish\` in a scenario`,
-        ),
-      ),
       ...opaque.map(
         ({ name }) =>
           `no input was generated for ${name}, which has no JSON Schema. Record a request`,
@@ -84,6 +101,17 @@ export async function loadCatalog(system: System, options: CatalogOptions): Prom
   }
   validate(catalog, options)
   return catalog
+}
+
+/** swagger-ui-express offers the document only as a part of a script. */
+function parseServed(text: string, place: string): unknown {
+  const parsed = parseBody(/^ *var options = (\{[^]*?\n\});$/m.exec(text)?.[1] ?? text)
+  if (isObject(parsed) && ('paths' in parsed || 'swaggerDoc' in parsed))
+    return parsed['swaggerDoc'] ?? parsed
+  throw invalid(
+    `${place} returned no OpenAPI document in JSON, but: ${text.slice(0, 200)}`,
+    'Correct the path in `openapi`, or save the document to a file and give its URL.',
+  )
 }
 
 function toFile(option: string, url: unknown): string {

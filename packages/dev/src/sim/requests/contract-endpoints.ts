@@ -15,6 +15,8 @@ import {
 import { asObject, type CallableOperation } from '../../codegen/index.ts'
 import { toJsonSchema } from '../../map/index.ts'
 import { signWebhook } from '../cluster/public-http.ts'
+import { toDelivery } from '../cluster/publish.ts'
+import { EPOCH_MS } from '../kernel/process.ts'
 import type { RawRequest } from '../cluster/workload.ts'
 import { toText, withQuery } from './encode.ts'
 import type { Endpoint, Sender } from './step.ts'
@@ -25,6 +27,31 @@ const JSON_HEADERS = { 'content-type': 'application/json' }
 export function listContractEndpoints(system: System): readonly Endpoint[] {
   return system.services.flatMap((service) =>
     listCallable(service).map((operation) => toEndpoint(system, service, operation)),
+  )
+}
+
+/** Lists an endpoint for each subscription to a topic that another program writes. */
+export function listTopicEndpoints({ services }: System): readonly Endpoint[] {
+  return services.flatMap(({ name: service, subscriptions }) =>
+    subscriptions
+      .filter(({ event }) => event.topic !== undefined)
+      .map(({ event }): Endpoint => {
+        const schema = toJsonSchema(event.payload, 'input') ?? {}
+        return {
+          name: `${service}<${event.contract}.${event.name}`,
+          service,
+          route: `POST /${event.name}`,
+          isQuery: false,
+          access: 'open',
+          isDeclared: true,
+          hasIdempotencyKey: true,
+          isOrdered: true,
+          schema,
+          document: schema,
+          encode: (value, { idempotencyKey: position }) =>
+            toDelivery(event, { value }, { position, atMs: EPOCH_MS, target: service }),
+        }
+      }),
   )
 }
 

@@ -21,6 +21,36 @@ export function encodeForm(fields: unknown): string {
   return new URLSearchParams(pairs).toString()
 }
 
+const BOUNDARY = 'simulated-boundary'
+
+/** The media type of what `encodeMultipart` returns. */
+export const MULTIPART: string = `multipart/form-data; boundary=${BOUNDARY}`
+
+/** A PNG image of one pixel, which most servers accept as a file. */
+const IMAGE = Buffer.from(
+  'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNkYPhfDwAChwGA60e6kgAAAABJRU5ErkJggg==',
+  'base64',
+)
+
+/** Encodes an object as a form in which each of `files` is a small image. */
+export function encodeMultipart(fields: unknown, files: readonly string[]): Uint8Array {
+  const head = (name: string): string =>
+    `--${BOUNDARY}\r\nContent-Disposition: form-data; name=${JSON.stringify(name)}`
+  const texts = [...new URLSearchParams(encodeForm(fields))].filter(
+    ([name]) => !files.includes(name),
+  )
+  const parts = [
+    ...texts.map(([name, value]) => `${head(name)}\r\n\r\n${value}\r\n`),
+    ...files.flatMap((name) => [
+      `${head(name)}; filename="image.png"\r\nContent-Type: image/png\r\n\r\n`,
+      IMAGE,
+      '\r\n',
+    ]),
+    `--${BOUNDARY}--\r\n`,
+  ]
+  return Buffer.concat(parts.map((each) => Buffer.from(each)))
+}
+
 /** Appends an object to a path as its query string. */
 export function withQuery(path: string, fields: unknown): string {
   const query = encodeForm(fields)

@@ -63,7 +63,8 @@ function matches(pattern: string, text: string): boolean {
 export function createValue(schema: JsonObject, field: string, ordinal: number): unknown {
   const name = toWords(field)
   const hint = `${name}_${typeof schema['format'] === 'string' ? schema['format'] : ''}`
-  const days = /(?:^|_)(?:ends?|to|until|out)_/.test(hint) ? 2 : 1
+  const start = /^(?:valid|effective|active)_from/.test(hint) ? -1 : 1
+  const days = /(?:^|_)(?:ends?|to|until|out)_/.test(hint) ? 2 : start
   const time = new Date(EPOCH_MS + days * DAY_MS).toISOString()
   const word = `${name.replace(/_id$/, '').replaceAll('_', '').slice(0, 10)}${ordinal}`
   const candidates = [

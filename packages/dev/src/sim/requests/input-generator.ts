@@ -7,10 +7,16 @@
  */
 import { asObject, flatten, requiredIn, typesOf } from '../../codegen/index.ts'
 import { asArray, type JsonObject } from '../../map/index.ts'
-import { namesId, toWords } from '../checks/data/names.ts'
+import { namesId, namesState, toWords } from '../checks/data/names.ts'
 import type { Choices } from './choices.ts'
 import { createValue, fits, isNumeric } from './fresh-values.ts'
-import { entityOf, type KnownValue, type KnownValues, type Source } from './known-values.ts'
+import {
+  entityOf,
+  type KnownValue,
+  type KnownValues,
+  selectForField,
+  type Source,
+} from './known-values.ts'
 import type { GenerateOptions } from './options.ts'
 import { fieldOf, mapLeaves, type Path } from './json-leaves.ts'
 import type { Endpoint } from './step.ts'
@@ -21,8 +27,10 @@ interface Field {
   readonly path: Path
   readonly schema: JsonObject
   readonly value: unknown
-  readonly origin: 'fresh' | 'known' | 'amount' | 'other'
+  readonly origin: 'fresh' | 'known' | 'focus' | 'amount' | 'other'
   readonly source?: Source | undefined
+  /** What `value` stands for, if it is a reference. */
+  readonly known?: string | number
 }
 
 /** A generated input. */
@@ -38,15 +46,18 @@ export interface Draft {
 /** Below this depth, only required parts are generated. Twice as deep, a recursive schema is cut off. */
 const DEPTH_MAX = 4
 const FIELDS_MAX = 500
+const VARIANTS_MAX = 8
+const VARIATIONS_MAX = 4
 const AMOUNTS = [1, 1, 2, 2, 3, 5, 10, 100]
 
 /** The probabilities of the choices of a value. They were tuned on the injected bugs. */
 const CHANCE = {
-  swap: 0.6,
+  active: 0.9,
   example: 0.7,
   knownAfterFailure: 0.7,
   onlyMatch: 0.7,
   related: 0.7,
+  created: 0.7,
   latest: 0.3,
   wholeBalance: 0.4,
   optionalInQuery: 0.2,
@@ -60,13 +71,46 @@ export function toInput({ shape, fields }: Draft): unknown {
   return mapLeaves(shape, (index) => fields[Number(index)]?.value)
 }
 
-/** Returns the input without optional fields, and with the smallest amounts. */
-export function toSimplestInput(draft: Draft): unknown {
+/** Returns a draft without the optional fields that were chosen freely, and with the smallest amounts. */
+export function simplify(draft: Draft): Draft {
   const fields = draft.fields.map((field, index) => {
-    if (draft.optional.includes(index)) return { ...field, value: undefined }
+    if (draft.optional.includes(index) && field.origin !== 'focus')
+      return { ...field, value: undefined }
     return field.origin === 'amount' && fits(field.schema, 1) ? { ...field, value: 1 } : field
   })
-  return toInput({ ...draft, fields })
+  return { ...draft, fields }
+}
+
+/** Returns a draft for each value of a field that chooses what a request does, or else the draft itself. */
+export function listVariants(draft: Draft): readonly Draft[] {
+  const field = draft.fields.find(
+    ({ path, schema }) => 'enum' in schema && namesState(fieldOf(path)),
+  )
+  if (field === undefined || draft.endpoint.isQuery) return [draft]
+  return asArray(field.schema['enum'])
+    .slice(0, VARIANTS_MAX)
+    .map((value) => ({
+      ...replace(draft, field, { ...field, value }),
+      optional: draft.optional.filter((index) => index !== draft.fields.indexOf(field)),
+    }))
+}
+
+/** Gives each field of a draft the value that has the same key in `source`, unless that was redacted. */
+export function withValues(
+  draft: Draft,
+  source: unknown,
+  keyOf: (path: readonly string[]) => string,
+): Draft {
+  const values = new Map<string, unknown>()
+  mapLeaves(
+    source,
+    (value, path) => /^\[.*\]$/.test(String(value)) || values.set(keyOf(path), value),
+  )
+  const fields = draft.fields.map((field) => ({
+    ...field,
+    value: values.get(keyOf(field.path)) ?? field.value,
+  }))
+  return { ...draft, fields }
 }
 
 /** Lists the made-up fields that tell this request from another with the same content. */
@@ -75,8 +119,12 @@ export function listOwnIds(draft: Draft): readonly Field[] {
   return draft.fields.filter((field) => {
     if (keyOf === undefined) return field.origin === 'fresh' && namesId(fieldOf(field.path))
     const changed = replace(draft, field, { ...field, value: 'other' })
-    return field.origin !== 'known' && keyOf(toInput(draft)) !== keyOf(toInput(changed))
+    return !isKnown(field) && keyOf(toInput(draft)) !== keyOf(toInput(changed))
   })
+}
+
+function isKnown({ origin }: Field): boolean {
+  return origin === 'known' || origin === 'focus'
 }
 
 function replace(draft: Draft, old: Field, field: Field): Draft {
@@ -92,7 +140,8 @@ export class InputGenerator {
   readonly #learned = new Map<string, number>()
   /** The endpoints whose last request had no effect. */
   readonly #failing = new Set<Endpoint>()
-  #ordinal = 0
+  /** The last number that was used for a made-up value. */
+  ordinal = 0
 
   constructor(random: Choices, known: KnownValues, custom: GenerateOptions['fields'] = {}) {
     this.#random = random
@@ -100,8 +149,14 @@ export class InputGenerator {
     this.#custom = custom
   }
 
-  /** Generates an input. With `isNew`, it uses known values only for IDs. */
-  create(endpoint: Endpoint, { isNew = false }: { readonly isNew?: boolean } = {}): Draft {
+  /** Generates an input. With `isNew`, it uses known values only for IDs. A field takes a value of `focus` if one is meant for it. */
+  create(
+    endpoint: Endpoint,
+    {
+      isNew = false,
+      focus = [],
+    }: { readonly isNew?: boolean; readonly focus?: readonly KnownValue[] } = {},
+  ): Draft {
     const random = this.#random
     const fields: Field[] = []
     const optional: unknown[] = []
@@ -113,8 +168,12 @@ export class InputGenerator {
       if (
         this.#findCustom(endpoint, path) !== undefined ||
         !types.some((each) => each === 'object' || each === 'array')
-      )
-        return fields.push(this.#choose(endpoint, { path, schema }, fields, isNew)) - 1
+      ) {
+        const field =
+          this.#takeFocus(endpoint, { path, schema }, fields, focus) ??
+          this.#choose(endpoint, { path, schema }, fields, isNew)
+        return fields.push(field) - 1
+      }
       if (types.includes('array')) {
         const items =
           'prefixItems' in schema ? asArray(schema['prefixItems']) : this.#chooseItems(schema, path)
@@ -126,7 +185,7 @@ export class InputGenerator {
           requiredIn(schema).includes(name) || this.#findCustom(endpoint, [name]) !== undefined
         if (asObject(each)['readOnly'] === true || !(isRequired || random.chance(share))) return []
         const part = build(each, [...path, name])
-        if (!isRequired) optional.push(part)
+        if (!isRequired && !(share === 1 && endpoint.route.startsWith('POST '))) optional.push(part)
         return [[name, part]]
       })
       return Object.fromEntries(entries)
@@ -147,24 +206,55 @@ export class InputGenerator {
     return field === undefined ? draft : replace(draft, field, this.#createFresh(field))
   }
 
-  /** Returns a new request in which one field differs, or two references have changed places. */
-  vary(original: Draft): Draft {
+  /** Returns a draft with new made-up values, which it adds to `aliases`. `translate` gives the other values. */
+  refresh(
+    draft: Draft,
+    aliases: Map<unknown, unknown>,
+    translate: (value: unknown) => unknown,
+  ): Draft {
+    const fields = draft.fields.map((field) => {
+      if (field.value === undefined) return field
+      if (field.origin !== 'fresh') return { ...field, value: translate(field.value) }
+      const fresh = this.#createFresh(field)
+      if (typeof field.value === 'string') aliases.set(field.value, fresh.value)
+      return fresh
+    })
+    return { ...draft, fields }
+  }
+
+  /** Lists new requests in which two references have changed places, or one field differs. References come first. */
+  listVariations(original: Draft): readonly Draft[] {
     const draft = this.repeat(original)
-    const kept = draft.fields.filter((each) => original.fields.includes(each))
-    const field = this.#random.pickWeighted(kept, ({ origin }) => (origin === 'amount' ? 3 : 1))
-    if (field === undefined) return draft
-    const other = kept.find(
-      (each) =>
-        each.origin === 'known' &&
-        each.value !== field.value &&
-        JSON.stringify(each.schema) === JSON.stringify(field.schema),
+    const kept = draft.fields.filter(
+      (each) => original.fields.includes(each) && each.value !== undefined,
     )
-    if (field.origin === 'known' && other !== undefined && this.#random.chance(CHANCE.swap))
-      return replace(replace(draft, field, { ...field, value: other.value }), other, {
-        ...other,
-        value: field.value,
-      })
-    return replace(draft, field, this.#choose(draft.endpoint, field, draft.fields, false))
+    const [one, other] = kept.filter(isKnown)
+    const canSwap =
+      one &&
+      other &&
+      one.value !== other.value &&
+      JSON.stringify(one.schema) === JSON.stringify(other.schema)
+    const swapped = canSwap
+      ? [
+          replace(replace(draft, one, { ...other, path: one.path }), other, {
+            ...one,
+            path: other.path,
+          }),
+        ]
+      : []
+    const rankOf = (field: Field): number =>
+      isKnown(field) ? 0 : field.origin === 'amount' ? 1 : 2
+    const varied = kept
+      .toSorted((first, second) => rankOf(first) - rankOf(second))
+      .map((field) => replace(draft, field, this.#chooseOther(draft, field)))
+    return [...swapped, ...varied].slice(0, VARIATIONS_MAX)
+  }
+
+  #chooseOther({ endpoint, fields }: Draft, old: Field): Field {
+    let field = old
+    for (let guess = 0; guess < VARIATIONS_MAX && field.value === old.value; guess += 1)
+      field = this.#choose(endpoint, old, fields, false)
+    return field
   }
 
   /** Records whether a request had an effect or, for a query, succeeded. */
@@ -174,7 +264,7 @@ export class InputGenerator {
     const ownIds = listOwnIds(draft)
     for (const field of draft.fields) {
       const key = keyOfField(draft.endpoint, field.path)
-      const share = field.origin === 'known' ? CHANCE.knownAgain : CHANCE.knownAfterFresh
+      const share = isKnown(field) ? CHANCE.knownAgain : CHANCE.knownAfterFresh
       if (!this.#learned.has(key)) this.#learned.set(key, ownIds.includes(field) ? 0 : share)
     }
   }
@@ -207,6 +297,31 @@ export class InputGenerator {
     return key === undefined ? undefined : this.#custom[key]
   }
 
+  #takeFocus(
+    endpoint: Endpoint,
+    { path, schema }: Pick<Field, 'path' | 'schema'>,
+    others: readonly Field[],
+    focus: readonly KnownValue[],
+  ): Field | undefined {
+    const isOwnId = this.#learned.get(keyOfField(endpoint, path)) === 0
+    if (isOwnId || this.#findCustom(endpoint, path) !== undefined) return undefined
+    const known = selectForField(focus, endpoint, fieldOf(path)).find(
+      ({ value, input }) =>
+        canHold(endpoint, { path, schema }, value) &&
+        !others.some((each) => each.value === input || each.known === value),
+    )
+    return (
+      known && {
+        path,
+        schema,
+        value: known.input,
+        origin: 'focus',
+        source: known.source,
+        known: known.value,
+      }
+    )
+  }
+
   #choose(
     endpoint: Endpoint,
     { path, schema }: Pick<Field, 'path' | 'schema'>,
@@ -220,7 +335,7 @@ export class InputGenerator {
     if (custom !== undefined) return other(custom(random))
     if ('const' in schema) return other(schema['const'])
     if (schema['type'] === 'null') return other(null)
-    if (typesOf(schema).includes('boolean')) return other(!isNew && random.chance(0.5))
+    if (typesOf(schema).includes('boolean')) return other(this.#chooseFlag(name, isNew))
     if (/password/i.test(name)) return other(createValue(schema, name, 0))
     if ('enum' in schema) {
       const values = asArray(schema['enum'])
@@ -228,9 +343,7 @@ export class InputGenerator {
       const [known] = this.#known.filter((each) => each.isKey && each.value === value)
       return { path, schema, value, origin: 'known', source: known?.source }
     }
-    const isInPath = [`:${name}`, `{${name}}`].some((each) =>
-      endpoint.route.split('/').includes(each),
-    )
+    const isInPath = isPathParameter(endpoint, name)
     const isReference = isInPath || namesId(name)
     if (isNumeric(schema) && !isReference)
       return {
@@ -256,12 +369,18 @@ export class InputGenerator {
       : this.#createFresh({ path, schema })
   }
 
+  /** What is not active usually takes part in nothing. */
+  #chooseFlag(name: string, isNew: boolean): boolean {
+    const enables = /(?:^|_)(?:active|enabled|available|approved)$/.test(toWords(name))
+    return enables ? this.#random.chance(CHANCE.active) : !isNew && this.#random.chance(0.5)
+  }
+
   #createFresh({ path, schema }: Pick<Field, 'path' | 'schema'>): Field {
-    this.#ordinal += 1
+    this.ordinal += 1
     return {
       path,
       schema,
-      value: createValue(schema, fieldOf(path), this.#ordinal),
+      value: createValue(schema, fieldOf(path), this.ordinal),
       origin: 'fresh',
     }
   }
@@ -273,9 +392,7 @@ export class InputGenerator {
   ): KnownValue | undefined {
     const random = this.#random
     const name = fieldOf(path)
-    // A path is text, whatever type its document gives it.
-    const isUsable = (value: unknown): boolean =>
-      (isInPath && !endpoint.isDeclared) || fits(schema, value)
+    const isUsable = (value: unknown): boolean => canHold(endpoint, { path, schema }, value)
     const named = this.#known.findByName(name, entityOf(endpoint, name), isUsable)
     const isFailing = this.#failing.has(endpoint)
     const isLikely = named.length > 0 && (name !== 'id' || isInPath || endpoint.isQuery)
@@ -286,11 +403,15 @@ export class InputGenerator {
     const all =
       named.length > 1 || (named.length > 0 && random.chance(CHANCE.onlyMatch))
         ? named
-        : [...this.#known.filter(isKey), ...named]
+        : [...this.#known.filter(isKey, (each) => each.isKey), ...named]
     const unused = all.filter(({ input }) => !others.some(({ value }) => value === input))
     const sources = new Set(this.#listRelated(others).map(({ source }) => source))
     const related = unused.filter(({ source }) => sources.has(source))
     if (related.length > 0 && random.chance(CHANCE.related)) return random.pick(related)
+    // Seed data often belongs to other users.
+    const created = unused.filter(({ source }) => source.stepId > 0)
+    if (named.length > 0 && created.length > 0 && random.chance(CHANCE.created))
+      return random.pick(created.filter((each) => named.includes(each)).slice(-3)) ?? created.at(-1)
     return random.chance(CHANCE.latest)
       ? (unused.at(-1) ?? all.at(-1))
       : (random.pick(unused) ?? random.pick(all))
@@ -298,9 +419,7 @@ export class InputGenerator {
 
   /** Returns the values that occur together with one of the known values among the fields. */
   #listRelated(fields: readonly Field[]): readonly KnownValue[] {
-    const inputs = new Set(
-      fields.filter(({ origin }) => origin === 'known').map(({ value }) => value),
-    )
+    const inputs = new Set(fields.filter(isKnown).map(({ value }) => value))
     const sources = new Set(
       this.#known.filter(({ input }) => inputs.has(input)).map(({ source }) => source),
     )
@@ -330,6 +449,20 @@ export class InputGenerator {
     ].map((list) => list.filter((each) => each !== old && fits(schema, each)))
     return random.pick(lists.find((list) => list.length > 0) ?? []) ?? createValue(schema, name, 1)
   }
+}
+
+/** True if a field is a part of an endpoint's path. */
+export function isPathParameter({ route }: Endpoint, field: string): boolean {
+  return route.split('/').some((each) => each === `:${field}` || each === `{${field}}`)
+}
+
+/** A path is text, whatever type its document gives it. */
+function canHold(
+  endpoint: Endpoint,
+  { path, schema }: Pick<Field, 'path' | 'schema'>,
+  value: unknown,
+): boolean {
+  return (!endpoint.isDeclared && isPathParameter(endpoint, fieldOf(path))) || fits(schema, value)
 }
 
 /** Returns the probability that an optional property of an object is generated. */

@@ -7,6 +7,7 @@ import { HoldfastError } from 'holdfast/internal'
 import {
   ANY_TYPE,
   asObject,
+  flatten,
   FORM_TYPE,
   JSON_TYPE,
   listOperations,
@@ -17,12 +18,21 @@ import {
   Unsupported,
 } from '../../codegen/index.ts'
 import { asArray, type JsonObject } from '../../map/index.ts'
-import { encodeForm, FORM, toHeaders, toText, withQuery } from './encode.ts'
+import {
+  encodeForm,
+  encodeMultipart,
+  FORM,
+  MULTIPART,
+  toHeaders,
+  toText,
+  withQuery,
+} from './encode.ts'
 import type { TokenHeader } from './session.ts'
 import { listLeaves } from './json-leaves.ts'
 import type { Endpoint } from './step.ts'
 
 const PATH_PARAMETER = /\{([^{}]+)\}/g
+const MULTIPART_TYPE = /^multipart\/form-data/
 const KEY_HEADER = /^(?:x-)?idempotency-key$/i
 
 /**
@@ -80,7 +90,7 @@ function toEndpoint(
   const name = `${service} ${method} ${pattern}`
   const content = asObject(asObject(resolveRef(document, operation['requestBody']))['content'])
   const types = method === 'GET' ? [] : Object.keys(content)
-  const [type] = [JSON_TYPE, FORM_TYPE, ANY_TYPE].flatMap((kind) =>
+  const [type] = [JSON_TYPE, FORM_TYPE, ANY_TYPE, MULTIPART_TYPE].flatMap((kind) =>
     types.filter((each) => kind.test(each)),
   )
   if (type === undefined && types.length > 0)
@@ -123,14 +133,23 @@ function toEndpoint(
         ...(keyHeader !== undefined && { [keyHeader]: idempotencyKey }),
         ...session?.toHeaders(tokenHeader),
       }
+      const request = { method, path: withQuery(filled, query), headers }
+      if (MULTIPART_TYPE.test(type ?? '')) {
+        const parts = encodeMultipart(body, listFileFields(document, properties.body))
+        return { ...request, headers: { ...headers, 'content-type': MULTIPART }, body: parts }
+      }
       return {
-        method,
-        path: withQuery(filled, query),
-        headers,
+        ...request,
         body: isForm ? encodeForm(body) : JSON.stringify(body),
       }
     },
   }
+}
+
+function listFileFields(document: JsonObject, schema: unknown): readonly string[] {
+  return Object.entries(asObject(flatten(document, schema)['properties']))
+    .filter(([, each]) => /"(?:binary|file|contentMediaType)"/.test(JSON.stringify(each)))
+    .map(([name]) => name)
 }
 
 /** Returns an object schema for each of `path`, `query` and `header` that has parameters. */

@@ -29,7 +29,7 @@ export interface GenerateOptions {
    */
   readonly fields?: Readonly<Record<string, (random: WorkloadContext['random']) => unknown>>
   /**
-   * Files from `holdfast sim record`. Each seed starts with the requests of one of them.
+   * Files from `holdfast sim record`. Each exploration starts with the requests of the next one.
    *
    * @defaultValue in `holdfast sim`, the `*.recording.json` files in the project's folder
    */

@@ -16,6 +16,8 @@ export interface Reply {
   /** The last path segment and the query parameters of the Location header. */
   readonly location?: Readonly<Record<string, string>>
   readonly cookies?: Readonly<Record<string, string>>
+  /** Set if a rate limit has refused the request, and says when to come back. */
+  readonly retryAfterMs?: number
 }
 
 /** The reply to a request that timed out or lost its connection. */
@@ -28,7 +30,10 @@ export function toReply({ status, headers, cookies, text }: Omit<RawResponse, 'j
   const id = url?.pathname.split('/').at(-1) ?? ''
   // OAuth 2.0 and many sign-in libraries report a failure in a redirect.
   const isRefused = status >= 400 || url?.searchParams.has('error') === true
+  // Some libraries append the name of the limit.
+  const [, seconds] = Object.entries(headers).find(([name]) => name.startsWith('retry-after')) ?? []
   return {
+    ...(status === 429 && Number(seconds) >= 0 && { retryAfterMs: 1_000 * Number(seconds) }),
     kind: status >= 500 ? 'failed' : isRefused ? 'refused' : 'ok',
     status,
     body: parseBody(text),

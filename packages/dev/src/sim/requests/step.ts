@@ -22,6 +22,8 @@ export interface Endpoint {
   /** True if a contract declares it. */
   readonly isDeclared: boolean
   readonly hasIdempotencyKey: boolean
+  /** True if its real sender orders the requests that concern the same data, as a topic does. */
+  readonly isOrdered?: boolean
   /** Returns the idempotency key, if that is derived from the input. */
   readonly keyOf?: ((input: unknown) => string | undefined) | undefined
   /** The JSON Schema of the input. Its references point into `document`. */
@@ -50,10 +52,12 @@ export interface Step {
   readonly hasOwnId?: boolean
   /** True if the credentials in the response become those of the user. */
   readonly signsIn?: boolean
+  /** True if the account that it registers is then made an administrator, in the database. */
+  readonly isPromoted?: boolean
 }
 
 /** The maximum number of steps in one workload. */
-export const STEPS_MAX = 256
+export const STEPS_MAX = 2_000
 
 const REFERENCE = /\{\{(\d+)\.([^{}]+)\}\}/g
 

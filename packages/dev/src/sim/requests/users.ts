@@ -14,6 +14,11 @@ import type { Endpoint } from './step.ts'
 /** The user who has every privilege that a principal can express. */
 export const ADMIN = 'admin'
 
+/** True for the administrator, and for a user who has one of the other roles. */
+export function isPrivileged(user: string | undefined): boolean {
+  return user === ADMIN || user?.startsWith('role-') === true
+}
+
 /** A user of the first tenant who sends no request of their own, so nothing is shared with them. */
 export const STRANGER = 'stranger'
 
@@ -26,6 +31,7 @@ const TENANTS = { 'user-1': 0, 'user-2': 0, 'user-3': 1, [ADMIN]: 0, [STRANGER]:
 /** Values that the generator makes up have lower ordinals. */
 const FIRST_ORDINAL = 901
 const DEPTH_MAX = 8
+const ROLES_MAX = 4
 
 /** Returns principals that every contract accepts, with the IDs of seeded users and tenants if there are any. */
 export function createUsers(
@@ -56,12 +62,14 @@ export function createUsers(
     const value = isSeeded ? [...new Set(seeded.map((each) => each.value))][index] : undefined
     return String(value ?? createValue(own, entities[0] ?? field, first + index))
   }
-  const users = Object.entries(TENANTS)
+  const roles = listOtherRoles(properties)
+  const users = [...Object.entries(TENANTS), ...[...roles.keys()].map((name) => [name, 0] as const)]
     .filter(([name]) => name !== OUTSIDER || 'tenant' in properties)
     .map(([name, tenant], index) => {
       const isSeeded = name !== STRANGER && name !== OUTSIDER
       const principal: AnyPrincipal = {
         ...asObject(createClaim(schema, '', { isAdmin: name === ADMIN, ordinal: first + index })),
+        ...roles.get(name),
         id: identify('id', ['user', 'customer', 'owner', 'member'], index, isSeeded),
         ...('tenant' in properties && {
           tenant: identify('tenant', ['tenant', 'organization', 'org'], tenant, true),
@@ -70,6 +78,18 @@ export function createUsers(
       return [name, { principal }]
     })
   return Object.fromEntries(users)
+}
+
+/** Returns the claim of a user for each role between the ordinary one and the administrator's. */
+function listOtherRoles(properties: JsonObject): ReadonlyMap<string, JsonObject> {
+  const field = Object.keys(properties).find((name) => /roles?$/i.test(name)) ?? ''
+  const schema = flatten({}, properties[field])
+  const values = asArray(schema['enum'] ?? flatten({}, schema['items'])['enum'])
+  const taken = [true, false].map((isAdmin) => findRole(values, { isAdmin }))
+  const others = values.filter((each) => !taken.includes(each)).slice(0, ROLES_MAX)
+  return new Map(
+    others.map((role) => [`role-${String(role)}`, { [field]: 'enum' in schema ? role : [role] }]),
+  )
 }
 
 function createClaim(

@@ -38,4 +38,4 @@ export interface RunObserver {
 }
 
 /** Called just before the workload starts. */
-export type Driver = (run: RunControls) => RunObserver
+export type Driver = (run: RunControls) => RunObserver | undefined

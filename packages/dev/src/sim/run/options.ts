@@ -22,6 +22,7 @@ import type { Instances } from '../cluster/instances.ts'
 import type { Cost } from '../kernel/cpu-model.ts'
 import type { Stage } from '../checks/violation.ts'
 import type { GenerateOptions } from '../requests/options.ts'
+import type { Campaign } from './campaign.ts'
 import type { Driver } from './driver.ts'
 
 /** Describes what to simulate, with which seeds, and which invariants must hold. */
@@ -49,8 +50,10 @@ export interface SimulateOptions {
   readonly onlyFaults?: readonly string[]
   /** Injects exactly the faults with these names, regardless of the seed. */
   readonly plan?: readonly string[]
-  /** Runs only these clients of `concurrently`, or these steps of a generated workload. Used for shrinking. */
+  /** Runs only these clients of `concurrently`. Used for shrinking. */
   readonly onlyClients?: readonly number[]
+  /** Plays the generated requests of a violation's `sequence`, instead of exploring. */
+  readonly sequence?: string
   /** Stops the clients after this many operations in total. */
   readonly operationsMax?: number
   /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
@@ -240,6 +243,7 @@ export type Scenario = Omit<
   | 'seeds'
   | 'onlyFaults'
   | 'onlyClients'
+  | 'sequence'
   | 'operationsMax'
   | 'untilMs'
   | 'plan'
@@ -255,8 +259,8 @@ export interface RunOptions extends SimulateOptions {
   readonly isSerial?: boolean
   /** Runs only this stage of a generated workload. */
   readonly onlyStage?: Stage
-  /** The steps of a generated workload that get their simplest values. */
-  readonly simplifiedSteps?: readonly number[]
+  /** Chooses the requests and attacks of a generated workload. @defaultValue one that starts from nothing */
+  readonly campaign?: Campaign
   readonly driver?: Driver
   /** The connection limit of every database. @defaultValue determined by the seed */
   readonly connectionsMax?: number

@@ -23,10 +23,11 @@ export function withResultCheck(
   options: Omit<SimulateOptions, 'workload'>,
   seed: number,
 ): SimulationResult {
-  const { onlyFaults, onlyClients, operationsMax, untilMs, plan, allow = {} } = options
+  const { onlyFaults, onlyClients, operationsMax, untilMs, plan, sequence, allow = {} } = options
   // Skip the check if a run stopped at a violation or was narrowed down, as in shrinking. An
   // operation may then lack a result only because its requests were never sent.
-  const isPartial = (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan) !== undefined
+  const isPartial =
+    (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan ?? sequence) !== undefined
   if (isPartial || result.seeds === 0 || result.violations.length + result.unconfirmed.length > 0)
     return result
   const violation = (check: string, detail: string): Violation => {

@@ -15,12 +15,14 @@ export interface Exercised {
   readonly operations?: Readonly<Record<string, number>>
   /** The first request of each operation that got a server error without faults or concurrency. */
   readonly errors?: Readonly<Record<string, string>>
+  /** For each operation that failed throughout an exploration, its usual response and what would help. */
+  readonly obstacles?: Readonly<Record<string, string>>
   /** The application's SQL statements. */
   readonly statements?: Readonly<Record<string, number>>
   /** The requests that `races`, `effects`, `compensations` and `access` have examined. */
   readonly checks?: Readonly<Record<string, number>>
-  /** The faults that can be directed at each call and commit. */
-  readonly faults?: Readonly<Record<string, number>>
+  /** The races, faults and intruders that can be aimed at the requests that have succeeded. */
+  readonly attacks?: Readonly<Record<string, number>>
   /** The requests, overlaps and failed calls of a trace. */
   readonly trace?: Readonly<Record<string, number>>
   /** The successes of each recorded request that is meant to succeed. */
@@ -29,15 +31,6 @@ export interface Exercised {
   readonly uncompared?: Readonly<Record<string, number>>
   /** What the simulator could not do. */
   readonly notes?: Readonly<Record<string, number>>
-}
-
-/** A step of a generated workload, for shrinking and reports. */
-export interface GeneratedRequest {
-  readonly id: number
-  readonly text: string
-  /** The steps whose values or credentials it uses. */
-  readonly needs: readonly number[]
-  readonly isSimplest: boolean
 }
 
 /** The result of one seed. */
@@ -76,7 +69,9 @@ export interface SeedResult extends Pick<
   /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
   /** The steps of a generated workload that has failed. */
-  readonly requests?: readonly GeneratedRequest[]
+  readonly requests?: readonly { readonly id: number; readonly text: string }[]
+  /** The steps of a sequence that did not end as they had when they were explored. */
+  readonly missedSteps?: readonly number[]
   /** For a `comparison`, the steps that differed, and the trace of the run that they were compared with. */
   readonly comparison?: {
     readonly stepIds: readonly number[]

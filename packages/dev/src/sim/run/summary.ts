@@ -4,7 +4,7 @@
  * Invariants:
  *   Y1. The summary depends only on the ordered results, not on how many processes produced them.
  */
-import { fnv1aString } from 'holdfast/internal'
+import { assert, fnv1aString } from 'holdfast/internal'
 import { mergeLimits } from '../database/engine-limit.ts'
 import { computeCoverage, kindOf, type FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { SimulateOptions } from './options.ts'
@@ -96,6 +96,35 @@ export function summarize(
   }
 }
 
+/** Combines the runs of one seed. The details are those of `failure`, or else of the first run that failed or the last. */
+export function combineRuns(
+  results: readonly SeedResult[],
+  failure: SeedResult | undefined = results.find(
+    ({ violations, unconfirmed }) => violations.length + unconfirmed.length > 0,
+  ),
+): SeedResult {
+  const main = failure ?? results.at(-1)
+  assert(main !== undefined, 'a seed has at least one run')
+  const sum = (select: (result: SeedResult) => number): number =>
+    results.reduce((total, each) => total + select(each), 0)
+  return {
+    ...main,
+    hash: combineHashes(results.map(({ hash }) => hash)),
+    simulatedMs: sum(({ simulatedMs }) => simulatedMs),
+    events: sum(({ events }) => events),
+    writes: sum(({ writes }) => writes),
+    faultsFired: failure?.faultsFired ?? [
+      ...new Set(results.flatMap(({ faultsFired }) => faultsFired)),
+    ],
+    engineLimits: mergeLimits(results.flatMap(({ engineLimits }) => engineLimits)),
+    reached: [...new Set(results.flatMap(({ reached }) => reached))],
+    outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
+    workflows: results.flatMap(({ workflows }) => workflows),
+    jobs: results.flatMap(({ jobs }) => jobs),
+    ...sumExercised(results),
+  }
+}
+
 /** Merges two summaries. The seeds of `first` ran before those of `second`. */
 export function mergeSummaries(
   first: SimulationResult,
@@ -128,9 +157,11 @@ function sumExercised(
   results: readonly Pick<SeedResult, 'exercised'>[],
 ): Pick<SeedResult, 'exercised'> {
   const all = results.flatMap(({ exercised }) => exercised ?? [])
-  const errors = Object.assign({}, ...all.map((each) => each.errors).toReversed())
-  const counts = sumOutcomes(all.map(({ errors: _errors, ...each }) => each))
-  return all.length === 0 ? {} : { exercised: { ...counts, errors } }
+  const [errors, obstacles] = (['errors', 'obstacles'] as const).map((name) =>
+    Object.assign({}, ...all.map((each) => each[name]).toReversed()),
+  )
+  const counts = sumOutcomes(all.map(({ errors: _errors, obstacles: _obstacles, ...each }) => each))
+  return all.length === 0 ? {} : { exercised: { ...counts, errors, obstacles } }
 }
 
 /** Returns the most recent failure detail of each named check. */

@@ -14,7 +14,7 @@ const OPTIONS: Readonly<
   Record<
     Exclude<
       keyof SimulateOptionsWithEngine,
-      'isSerial' | 'onRun' | 'driver' | 'connectionsMax' | 'rebuildsProjections'
+      'isSerial' | 'campaign' | 'onRun' | 'driver' | 'connectionsMax' | 'rebuildsProjections'
     >,
     true
   >
@@ -52,7 +52,7 @@ const OPTIONS: Readonly<
   plan: true,
   onlyClients: true,
   onlyStage: true,
-  simplifiedSteps: true,
+  sequence: true,
   operationsMax: true,
   untilMs: true,
   onTelemetry: true,

@@ -7,6 +7,21 @@ import type { ProjectFiles } from './project-files.ts'
 
 const LOCAL_HOST = /^(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])$/
 
+/** The hosts that the packages of some vendors call. */
+const VENDORS = {
+  stripe: 'api.stripe.com',
+  resend: 'api.resend.com',
+  cloudinary: 'api.cloudinary.com',
+  '@sendgrid/mail': 'api.sendgrid.com',
+  twilio: 'api.twilio.com',
+  openai: 'api.openai.com',
+}
+
+/** Returns the hosts of the vendors whose packages the project uses. */
+export function findVendorHosts(project: ProjectFiles): readonly string[] {
+  return Object.entries(VENDORS).flatMap(([name, host]) => (project.dependsOn(name) ? host : []))
+}
+
 /** Returns the hosts other than this machine, which the program may send requests to. */
 export function findOutboundHosts(
   project: ProjectFiles,

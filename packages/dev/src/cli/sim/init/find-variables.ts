@@ -74,8 +74,12 @@ function isUsable(given: string | undefined, suggested: string): boolean {
   if (/^\d+$/.test(suggested)) return /^\d/.test(given)
   if (suggested.startsWith('postgres://'))
     return given.startsWith('postgres') && URL.canParse(given)
-  // Applications often reject a short secret.
-  if (suggested === SECRET) return given.length >= SECRET.length
+  // Applications often reject a short secret, and a vendor's key without its prefix, such as `sk_`.
+  if (suggested === SECRET)
+    return (
+      given.length >= SECRET.length ||
+      /^[a-z]{2,5}[_-](?!secret|key)/.test(given.replace(/^(?:your|my|some|test)/, ''))
+    )
   return suggested !== 'postgres' || /^p(?:g|ostgres)/.test(given)
 }
 

@@ -3,7 +3,7 @@
  *
  * The project's code is not run, except for the declarations of a Holdfast system.
  */
-import { existsSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { HoldfastError, loadSystem, print } from 'holdfast/internal'
@@ -14,8 +14,10 @@ import {
   systemScenarioTemplate,
   toProgramName,
 } from '../scenario-template.ts'
+import { type Fake, listFakes } from './fakes.ts'
 import { findEntry } from './find-entry.ts'
-import { findOutboundHosts } from './find-hosts.ts'
+import { findOutboundHosts, findVendorHosts } from './find-hosts.ts'
+import { findOpenApi } from './find-openapi.ts'
 import { findRoutes } from './find-routes.ts'
 import { findSchema, findSeeds } from './find-schema.ts'
 import { findVariables, MAIL_HOST } from './find-variables.ts'
@@ -27,12 +29,13 @@ interface Draft {
   readonly file: string
   readonly text: string
   readonly findings: readonly string[]
+  readonly fakes?: readonly Fake[]
 }
 
 /** The packages that cannot run in a simulation, with the way around each. */
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [
-    /^(?:ioredis|redis|bullmq|bull|amqplib|kafkajs|nats|nodemailer)$/,
+    /^(?:bull|amqplib|kafkajs|nats)$/,
     'connects to a server that is not simulated. If the workload reaches it, replace it with `mocks`',
   ],
   [
@@ -72,6 +75,11 @@ export async function init(path: string): Promise<void> {
       : await draftForSystem(project, systemFile)
   const target = relative('.', join(project.folder, draft.file))
   writeFileSync(target, `${draft.text}\n`, { flag: 'wx' })
+  for (const fake of draft.fakes ?? []) {
+    const own = join(project.folder, fake.file)
+    mkdirSync(dirname(own), { recursive: true })
+    if (!existsSync(own)) writeFileSync(own, fake.text)
+  }
   for (const line of draft.findings) print(line)
   print(`\nWrote ${target}. To look for bugs, run:`)
   print(`  npx --no-install holdfast sim ${target}`)
@@ -99,30 +107,37 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
   const rebase = (arg: string): string =>
     command.cwd !== undefined && project.isFile(arg) ? relative(command.cwd, arg) : arg
   const scripts = setup.map(({ entry, args }) => ({ entry, args: args.map(rebase) }))
-  const openapi = project.paths.find((each) =>
-    /(?:openapi|swagger)[^/]*\.(?:json|ya?ml)$/i.test(each),
-  )
+  const openapi = findOpenApi(project)
+  const fakes = listFakes(Object.keys(project.manifest.dependencies ?? {}))
+  const seeds = findSeeds(project)
   const details = {
     openapi,
     schema,
     setup: scripts,
-    seeds: findSeeds(project),
+    seeds,
+    fakes,
     routes: findRoutes(project),
     outboundHosts: findOutboundHosts(project, envFile),
   }
   const { NODE_PATH } = Object.assign({}, ...setup.map((each) => each.env))
   const variables = { ...(NODE_PATH && { NODE_PATH }), ...env }
-  const refusedHosts = Object.values(env).includes(MAIL_HOST) ? [MAIL_HOST] : []
+  const mailHosts = Object.values(env).includes(MAIL_HOST) ? [MAIL_HOST] : []
+  const refusedHosts = [...mailHosts, ...findVendorHosts(project)]
   const facts = { name, ...command, ...details, env: variables, envFile, refusedHosts }
   const findings = [
     `entry     ${command.entry}`,
     `tables    ${summary}`,
+    ...seeds.slice(0, 1).map(({ entry }) => `seed data ${entry}`),
     `env file  ${envFile ?? 'none'}`,
     `requests  ${openapi ?? 'no OpenAPI document. Record some with `holdfast sim record NAME -- npm test`'}`,
     ...(unset.length === 0 ? [] : [`not set   ${unset.join(', ')}`]),
+    ...fakes.map(
+      (each) =>
+        `fake      ${each.file} replaces ${each.name}, whose behavior is therefore not checked`,
+    ),
     ...listWarnings(project).map((each) => `warning   ${each}.`),
   ]
-  return { file, findings, text: programScenarioTemplate(file, facts) }
+  return { file, findings, fakes, text: programScenarioTemplate(file, facts) }
 }
 
 function listWarnings(project: ProjectFiles): readonly string[] {

@@ -39,6 +39,7 @@ const YEAR_MS = 366 * 86_400_000
 
 const LISTED_MAX = 3
 const LINE_CHARS_MAX = 240
+const VALUE_CHARS_MAX = 80
 
 /** Replaces the times, UUIDs and tokens in a JSON value with placeholders. */
 export function normalize(value: unknown): unknown {
@@ -50,6 +51,11 @@ export function normalize(value: unknown): unknown {
   if (Array.isArray(value)) return value.map((each) => JSON.stringify(normalize(each))).toSorted()
   if (!isObject(value)) return value
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, normalize(each)]))
+}
+
+/** Returns a text that is equal for values that differ only in IDs and times. */
+export function formatNormalized(value: unknown): string {
+  return JSON.stringify(normalize(value))
 }
 
 function isTime(value: number): boolean {
@@ -133,8 +139,8 @@ export function formatDifferences(differences: readonly Difference[]): readonly 
   const lines = differences
     .slice(0, LISTED_MAX)
     .flatMap(({ table, actual, expected }) => [
-      ...formatRows(`- ${table}`, expected),
-      ...formatRows(`+ ${table}`, actual),
+      ...formatRows(`- ${table}`, expected, actual),
+      ...formatRows(`+ ${table}`, actual, expected),
     ])
   const others = differences.slice(LISTED_MAX).map(({ table }) => table)
   return others.length === 0 ? lines : [...lines, `and rows of ${others.join(', ')}`]
@@ -151,11 +157,40 @@ export function formatChanges(changes: readonly RowChange[]): readonly string[] 
   )
 }
 
-function formatRows(label: string, rows: readonly JsonObject[]): readonly string[] {
-  const lines = rows.slice(0, LISTED_MAX).map((row) => `${label} ${formatValue(row)}`)
+function formatRows(
+  label: string,
+  rows: readonly JsonObject[],
+  others: readonly JsonObject[],
+): readonly string[] {
+  const lines = rows.slice(0, LISTED_MAX).map((row) => `${label} ${formatRow(row, others)}`)
   return rows.length > LISTED_MAX
     ? [...lines, `${label} and ${rows.length - LISTED_MAX} more`]
     : lines
+}
+
+/** A row that is too long shows only its first column, and those that differ from the most similar other row. */
+function formatRow(row: JsonObject, others: readonly JsonObject[]): string {
+  const listDiffering = (other: JsonObject): readonly string[] =>
+    Object.keys(row).filter(
+      (column) => formatNormalized(row[column]) !== formatNormalized(other[column]),
+    )
+  const [other] = others.toSorted(
+    (one, next) => listDiffering(one).length - listDiffering(next).length,
+  )
+  const columns = other === undefined ? [] : listDiffering(other)
+  const isLong = [row, other].some((each) => (JSON.stringify(each) ?? '').length > LINE_CHARS_MAX)
+  if (!isLong || columns.length === 0) return formatValue(row)
+  const parts = [...new Set([...Object.keys(row).slice(0, 1), ...columns])].map((column) => {
+    const [ours = '', theirs = ''] = [row, other].map((each) => JSON.stringify(each?.[column]))
+    const differsAt = ours.split('').findIndex((char, index) => char !== theirs[index])
+    const start = Math.max(
+      0,
+      (differsAt < 0 && ours !== theirs ? ours.length : differsAt) - VALUE_CHARS_MAX / 2,
+    )
+    const part = `${start > 0 ? '…' : ''}${ours.slice(start, start + VALUE_CHARS_MAX)}`
+    return `"${column}":${part}${ours.length > start + VALUE_CHARS_MAX ? '…' : ''}`
+  })
+  return `{${parts.join(',')},…}`
 }
 
 /** Formats a value as one line of JSON, and cuts it if it is long. */

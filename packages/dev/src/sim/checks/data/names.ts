@@ -38,3 +38,13 @@ export function namesBookkeeping(column: string): boolean {
 export function namesLog(table: string): boolean {
   return /_(?:log|audit|attempt|history|outbox)$/.test(toSingular(table))
 }
+
+/** True for a field or a column that says where something is in its life cycle, or moves it on. */
+export function namesState(name: string): boolean {
+  return /(?:^|_)(?:status|state|stage|phase|action|decision)$/.test(toWords(name))
+}
+
+/** True for a number that grows when something is used up. */
+export function namesReservation(column: string): boolean {
+  return /(?:^|_)(?:reserved|held|booked|taken|sold)(?:_|$)/.test(toWords(column))
+}

@@ -12,7 +12,7 @@ import { describeJobFault } from '../../features/jobs/describe.ts'
 import { describeWorkflowFault } from '../../features/workflows/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
-import type { ShrinkResult } from '../shrink/shrink.ts'
+import type { ShrinkResult } from '../shrink/shrink-result.ts'
 import type { SeedResult } from '../../run/results.ts'
 
 /** The maximum number of faults that are described individually. The rest are only counted. */

@@ -8,7 +8,7 @@ import type { Violation } from '../../checks/violation.ts'
 import { summarizeWorkflow } from '../../features/workflows/describe.ts'
 import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
-import type { ShrinkResult } from '../shrink/shrink.ts'
+import type { ShrinkResult } from '../shrink/shrink-result.ts'
 import { findMissingCompensation, findPartialCompensation } from './compensations.ts'
 import { collectEvidence, type Finding, lookAt, type Rule } from './evidence.ts'
 import { toService } from './history.ts'
@@ -118,6 +118,8 @@ function findStatedPlace(
     return lookAt(`${edge}: it violated a built-in invariant that holds under any fault`, edge)
   const workflow = kind === 'workflow' ? check.split(' ')[1] : undefined
   if (workflow !== undefined) return lookAt(`workflow ${workflow}, as described above`, workflow)
+  if (kind === 'unsimulated-io' && line === undefined)
+    return { text: 'Look at the error described above.', places: [] }
   const logged = findLoggedError(steps, detail)
   if (logged !== undefined)
     return lookAt(`${logged.operation}: it logged ${logged.error}`, logged.operation)

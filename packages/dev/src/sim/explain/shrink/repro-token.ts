@@ -5,7 +5,7 @@
  * For example, `hf1.51f3.9a8b7c6d~2.c0-3_7.o12` is seed 0x51f3 with one fault whose duration is
  * halved twice, clients 0 to 3 and 7, and 12 operations. An optional suffix such as `.v1a2b3c4d` is
  * the hash of the code that failed, and `.pg` means a run on PostgreSQL. A token needs no quoting in a shell.
- * For a generated workload, `.c1-2.races.s2` runs the race check on steps 1 and 2, and simplifies step 2.
+ * For a generated workload, `.races.q…` runs the race check on the requests that are encoded after the `q`.
  *
  * Invariants:
  *   K1. `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
@@ -13,7 +13,6 @@
  */
 import { formatHalvings, shortHash } from '../../kernel/faults/fault.ts'
 import { type Stage, STAGES } from '../../checks/violation.ts'
-import { STEPS_MAX } from '../../requests/step.ts'
 import type { RunOptions } from '../../run/options.ts'
 
 /** The subset of a seed's faults, clients and operations to run. */
@@ -27,8 +26,8 @@ export interface RunSubset {
   readonly operations: number | undefined
   /** For a generated workload, the stage to run. Its steps take the place of clients. */
   readonly stage?: Stage
-  /** The steps that get their simplest values. */
-  readonly simplified?: readonly number[]
+  /** Its requests and attacks, from `encodeSequence`. */
+  readonly sequence?: string
 }
 
 /** The contents of a repro token, as simulation options. */
@@ -41,7 +40,7 @@ export interface Repro {
   readonly operationsMax: number | undefined
   readonly database: 'pglite' | 'postgres'
   /** Present for a generated workload. */
-  readonly generated?: Pick<RunOptions, 'onlyStage' | 'simplifiedSteps'>
+  readonly generated?: Pick<RunOptions, 'onlyStage' | 'sequence'>
   /** The hash of the code that failed, or `undefined` if the token does not include one. */
   readonly code: string | undefined
 }
@@ -51,7 +50,7 @@ export const CLIENTS_MAX = 64
 
 const FAULT_HASH = '[0-9a-f]{8}(?:~\\d)?'
 const TOKEN = new RegExp(
-  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.(${STAGES.join('|')})(?:\\.s([\\d_-]+))?)?(\\.pg)?(?:\\.v([0-9a-f]{8}))?$`,
+  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.(${STAGES.join('|')})\\.q([\\w-]+))?(\\.pg)?(?:\\.v([0-9a-f]{8}))?$`,
 )
 
 /** Parses a repro token. Returns `undefined` if the text is not a valid token. */
@@ -65,13 +64,12 @@ export function parseReproToken(token: string): Repro | undefined {
     clients,
     operations,
     stage,
-    simplified,
+    sequence = '',
     postgres,
     code,
   ] = match ?? []
   if (match === null) return undefined
   const onlyStage = STAGES.find((each) => each === stage)
-  const simplifiedSteps = simplified?.split('_').flatMap(parseRange)
   const onlyFaults = faults === 'none' ? [] : faults.split('-')
   return {
     seed: Number.parseInt(seed, 16),
@@ -82,7 +80,7 @@ export function parseReproToken(token: string): Repro | undefined {
     operationsMax: operations === undefined ? undefined : Number(operations),
     database: postgres === undefined ? 'pglite' : 'postgres',
     code,
-    ...(onlyStage && { generated: { onlyStage, ...(simplifiedSteps && { simplifiedSteps }) } }),
+    ...(onlyStage && { generated: { onlyStage, sequence } }),
   }
 }
 
@@ -99,7 +97,7 @@ export function appendCodeHash(token: string, hash: string): string {
 /** Formats the repro token for a subset of a seed's run. */
 export function formatReproToken(
   seed: number,
-  { faults, halvings, clients, operations, stage, simplified }: RunSubset,
+  { faults, halvings, clients, operations, stage, sequence }: RunSubset,
   kind: 'drawn' | 'planned',
 ): string {
   const hashes = faults.map((name) => formatHalvings(shortHash(name), halvings[name] ?? 0))
@@ -107,10 +105,9 @@ export function formatReproToken(
     `hf1${kind === 'planned' ? 'p' : ''}`,
     seed.toString(16),
     hashes.join('-') || 'none',
-    ...(clients === undefined ? [] : [`c${formatRanges(clients)}`]),
+    ...(clients === undefined || stage !== undefined ? [] : [`c${formatRanges(clients)}`]),
     ...(operations === undefined ? [] : [`o${operations}`]),
-    ...(stage === undefined ? [] : [stage]),
-    ...(simplified === undefined ? [] : [`s${formatRanges(simplified)}`]),
+    ...(stage === undefined ? [] : [stage, `q${sequence}`]),
   ]
   return segments.join('.')
 }
@@ -128,5 +125,5 @@ function formatRanges(numbers: readonly number[]): string {
 
 function parseRange(range: string): readonly number[] {
   const [from = 0, to = from] = range.split('-').map(Number)
-  return Array.from({ length: Math.min(to - from + 1, STEPS_MAX) }, (_, index) => from + index)
+  return Array.from({ length: Math.min(to - from + 1, CLIENTS_MAX) }, (_, index) => from + index)
 }

@@ -7,7 +7,8 @@ import { openPgliteMemory } from '../../../pglite/index.ts'
 import { system } from '../../../../../holdfast/src/model/index.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import { simulateEach } from '../../run/simulate.ts'
-import { shrink, type ShrinkResult } from './shrink.ts'
+import type { ShrinkResult } from './shrink-result.ts'
+import { shrink } from './shrink.ts'
 
 const emptySystem = system('empty', { services: [] })
 

@@ -26,9 +26,10 @@ import { ddmin, type SubsetTest } from './ddmin.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import type { SeedResult } from '../../run/results.ts'
 import type { Violation, ViolationKind } from '../../checks/violation.ts'
-import { type PassingRun, TrialRunner, isSameCheck, range } from './trial-runner.ts'
+import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, type SingleClientResult, TriedPoints } from './single-client.ts'
 import { appendDatabase, CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
+import type { ShrinkResult } from './shrink-result.ts'
 import { shrinkGenerated } from './shrink-generated.ts'
 
 /** The budgets of the phases. The last one removes clients and operations, and shortens faults. */
@@ -122,30 +123,6 @@ const SINGLE_FAULT_TRIALS_MAX = 16
 /** The fields of a subset that keep all clients, all operations and the full fault durations. */
 const FULL_WORKLOAD = { halvings: {}, clients: undefined, operations: undefined }
 
-/** The result of shrinking a failing seed. */
-export interface ShrinkResult extends RunSubset {
-  readonly seed: number
-  /** The original violation. */
-  readonly violation: Violation
-  /** The number of faults in the original run. */
-  readonly faultsBefore: number
-  /**
-   * True if each remaining fault was shown to be needed. False if the search ran out of budget
-   * first.
-   */
-  readonly isMinimal: boolean
-  readonly runs: number
-  readonly token: string
-  /** The shrunk run, with its trace. */
-  readonly result: SeedResult
-  readonly passing: PassingRun | undefined
-  /**
-   * The violation of a different check with the fewest faults, if a trial found one. One bug often
-   * fails several checks.
-   */
-  readonly otherViolation: Violation | undefined
-}
-
 /**
  * Shrinks a violation that was found with `options`. Returns `undefined` if it cannot be
  * reproduced.
@@ -155,36 +132,9 @@ export async function shrink(
   options: SimulateOptionsWithEngine,
   violation: Violation,
 ): Promise<ShrinkResult | undefined> {
-  if (options.workload === undefined) return shrinkGeneratedSeed(system, options, violation)
+  if (options.workload === undefined) return shrinkGenerated(system, options, violation)
   const search = new ShrinkSearch(system, options, violation)
   return (await search.shrinkToSingleFault()) ?? search.shrinkMultipleFaults()
-}
-
-async function shrinkGeneratedSeed(
-  system: System,
-  options: SimulateOptionsWithEngine,
-  violation: Violation,
-): Promise<ShrinkResult | undefined> {
-  const smallest = await shrinkGenerated(system, options, violation)
-  if (smallest === undefined) return undefined
-  const { subset, ...found } = smallest
-  const { seed } = violation
-  const steps = found.result.comparison?.expected
-  const without =
-    found.result.comparison?.stepIds.length === 1 ? 'the last fault' : 'overlapping clients'
-  return {
-    ...subset,
-    ...found,
-    seed,
-    violation,
-    token: appendDatabase(
-      formatReproToken(seed, subset, options.plan === undefined ? 'drawn' : 'planned'),
-      options.database,
-    ),
-    passing: steps && { result: { ...found.result, steps, violations: [] }, without },
-    otherViolation: undefined,
-    faultsBefore: violation.faults.length,
-  }
 }
 
 /** Returns the result for a violation that one planned fault reproduces. */

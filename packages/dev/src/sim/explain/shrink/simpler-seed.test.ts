@@ -5,7 +5,7 @@ import { system } from '../../../../../holdfast/src/model/index.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import type { Violation } from '../../checks/violation.ts'
 import { shrinkSimplest, selectSimplestViolation } from './simpler-seed.ts'
-import type { ShrinkResult } from './shrink.ts'
+import type { ShrinkResult } from './shrink-result.ts'
 
 const CHECK = 'the workload does not throw'
 

@@ -23,9 +23,9 @@ import {
   withShortRecoveryTimeout,
   ShrinkSearch,
   shrink,
-  type ShrinkResult,
   toShrinkResult,
 } from './shrink.ts'
+import type { ShrinkResult } from './shrink-result.ts'
 
 /**
  * Limits on the other seeds to try, the events that they may use, and the total number of

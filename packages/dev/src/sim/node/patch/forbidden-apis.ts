@@ -165,7 +165,8 @@ function forbid(
     const violation = actor instanceof Incarnation ? describe(args, self) : undefined
     if (actor === undefined || violation === undefined) return
     const error = new Error(`${key} is not allowed in a simulated process.`)
-    actor.onUnsimulatedIo(violation, error.stack)
+    // Clients such as Stripe's ask for the system's name for a header, and can do without it.
+    if (!(key === 'exec' && args[0] === 'uname -a')) actor.onUnsimulatedIo(violation, error.stack)
     throw error
   }
   const value = new Proxy(Reflect.get(target, key) as Callable, {

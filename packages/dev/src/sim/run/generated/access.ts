@@ -4,22 +4,23 @@
  *
  * A row is a user's if it has their ID, or if their request created it and it names an owner
  * or is part of a row that does.
+ * In a second run, another user builds the same data, and then sends their own request with one of the owner's IDs.
  * The other users take no part in the workload, so nothing has been shared with them. This is the
  * test for broken object level authorization (OWASP API1:2023).
  */
 import type { JsonObject } from '../../../map/index.ts'
-import { formatChanges, formatValue } from '../../checks/data/compare.ts'
+import { formatChanges, formatNormalized, formatValue } from '../../checks/data/compare.ts'
 import { toWords } from '../../checks/data/names.ts'
 import { identifyRow, type Snapshot } from '../../checks/data/snapshot.ts'
 import { fieldOf, listLeaves, mapLeaves } from '../../requests/json-leaves.ts'
 import { NO_REPLY } from '../../requests/reply.ts'
 import { listDependencies, renumberReferences, type Step, STEPS_MAX } from '../../requests/step.ts'
-import { ADMIN, OUTSIDER, STRANGER } from '../../requests/users.ts'
+import type { Attack } from '../../requests/sequence.ts'
+import { isPrivileged, OUTSIDER, STRANGER } from '../../requests/users.ts'
 import { type Experiment, type Finding, formatSent } from './experiment.ts'
-import { type Baseline, playStep } from './explorer.ts'
-import type { Player, Turn } from './player.ts'
+import { type Baseline, hasEffect, type Player, type Turn } from './player.ts'
 import {
-  formatNormalized,
+  isAccount,
   isHarmful,
   isMarkedPublic,
   listDisclosedRows,
@@ -42,43 +43,55 @@ const PARENTS_MAX = 2
 /** How much later background work may run if a request is left out. */
 const LATENESS_MS = 1_000
 
-/** How often one operation is tried in a seed. */
-const TRIES_MAX = 3
-
 interface Intrusion extends Finding {
   readonly attemptId: number
   readonly isWrite: boolean
 }
 
-/** Runs the check, if the workload has users. */
+/** True if a request could show or change a row of its user. */
+export function isAccessCandidate(
+  experiment: Experiment,
+  { step, input, reply, turn }: Baseline,
+): boolean {
+  const { endpoint, user, signsIn } = step
+  const fields = listLeaves(input).filter(([[place = '']]) => !place.startsWith('header'))
+  if (fields.some(([path]) => CAPABILITY_FIELD.test(toWords(fieldOf(path))))) return false
+  if (user === undefined || signsIn === true || reply.kind !== 'ok') return false
+  if (endpoint.access === 'open' || experiment.allows('shared', endpoint.name)) return false
+  return (
+    endpoint.isQuery ||
+    listDependencies(step.input).length > 0 ||
+    turn.changes.some(({ before }) => before !== undefined)
+  )
+}
+
+/** Carries out the attacks, in one run for those that mix IDs and one for the others. */
 export async function checkAccess(
   experiment: Experiment,
   baseline: readonly Baseline[],
+  attacks: readonly Attack[],
 ): Promise<void> {
-  const candidates = baseline.filter(
-    ({ step: { endpoint, user, signsIn }, input, reply, turn }) => {
-      const fields = listLeaves(input).filter(([[place = '']]) => !place.startsWith('header'))
-      if (fields.some(([path]) => CAPABILITY_FIELD.test(toWords(fieldOf(path))))) return false
-      if (user === undefined || signsIn === true || reply.kind !== 'ok') return false
-      if (endpoint.access === 'open' || experiment.allows('shared', endpoint.name)) return false
-      return endpoint.isQuery || turn.changes.some(({ before }) => before !== undefined)
-    },
-  )
-  const tried = [...Map.groupBy(candidates, ({ step }) => step.endpoint.name).values()].flatMap(
-    (own) => own.slice(-TRIES_MAX),
-  )
-  if (tried.length === 0) return
-  const run = async (omitted?: Intrusion) =>
-    experiment.run(async (player) => {
-      const intrusion = await new AccessCheck(experiment, player, omitted).run(baseline, tried)
-      player.run.stop()
-      return intrusion
-    })
-  const ended = await run()
-  if (ended?.value === undefined) return
-  // Background work may have changed the row at the same time. It then does so without the request too.
-  if (ended.value.isWrite && (await run(ended.value))?.value !== undefined) return
-  experiment.report(ended.value, ended.result)
+  for (const [mixesIds, own] of Map.groupBy(attacks, (each) => each.mixesIds === true)) {
+    const tried = baseline.filter(({ step }) =>
+      own.some(({ stepIds }) => stepIds.includes(step.id)),
+    )
+    const run = async (omitted?: Intrusion) =>
+      experiment.run(async (player) => {
+        const intrusion = await new AccessCheck(experiment, player, omitted).run(
+          baseline,
+          tried,
+          mixesIds,
+        )
+        player.run.stop()
+        return intrusion
+      })
+    const ended = await run()
+    for (const { name = '' } of own) experiment.count('attacks', name)
+    if (ended?.value === undefined) continue
+    // Background work may have changed the row at the same time. It then does so without the request too.
+    if (ended.value.isWrite && (await run(ended.value))?.value !== undefined) continue
+    experiment.report(ended.value, ended.result)
+  }
 }
 
 class AccessCheck {
@@ -88,6 +101,9 @@ class AccessCheck {
   readonly #creators = new Map<string, Step>()
   /** What each user reads from an operation before the workload has created anything. */
   readonly #defaults = new Map<string, unknown>()
+  /** The imitator's counterparts of steps and of made-up values. */
+  readonly #copies = new Map<number, number>()
+  readonly #aliases = new Map<string, string>()
   readonly #omitted: Intrusion | undefined
   #lastId = 2 * STEPS_MAX
 
@@ -101,33 +117,73 @@ class AccessCheck {
   async run(
     baseline: readonly Baseline[],
     tried: readonly Baseline[],
+    mixesIds: boolean,
   ): Promise<Intrusion | undefined> {
     const intruders = await this.#signIn(baseline.map(({ step }) => step))
+    const imitator = mixesIds ? intruders.at(-1) : undefined
+    if (mixesIds && imitator === undefined) return undefined
     await this.#readDefaults(tried.filter(isRead), intruders)
     const end = baseline.findLastIndex((each) => tried.includes(each)) + 1
     for (const original of baseline.slice(0, end)) {
-      const own = isRead(original) ? await this.#play(original.step) : original
-      for (const user of tried.includes(original) ? intruders : []) {
-        const step = { ...original.step, id: ++this.#lastId, user }
-        if (step.id === this.#omitted?.attemptId)
-          return this.#judge(original, {
-            ...original,
-            step,
-            reply: NO_REPLY,
-            turn: await this.#waitFor(this.#omitted),
-          })
-        const attempt = await this.#play(step)
-        this.#experiment.count('checks', 'access')
-        const { access, isQuery } = step.endpoint
-        // Without a declaration, a page that needs no credentials is taken to be public.
-        if (user === undefined && access === 'undeclared' && isQuery && attempt.reply.kind === 'ok')
-          break
-        const intrusion = this.#judge(own, attempt)
-        if (intrusion !== undefined) return intrusion
-      }
-      if (!isRead(original)) await this.#play(original.step)
+      const { step } = original
+      const copy = imitator === undefined ? undefined : this.#copy(original, imitator)
+      const all = mixesIds ? listMixtures(step, copy) : intruders.map((user) => ({ ...step, user }))
+      const attempts = tried.includes(original) ? all : []
+      const read = isRead(original) ? await this.#play(step) : undefined
+      const intrusion = await this.#intrude(read ?? original, attempts)
+      if (intrusion !== undefined || this.#lastId === this.#omitted?.attemptId) return intrusion
+      const own = read ?? (await this.#play(step))
+      // An attempt that would be harmless even if it had the owner's result has checked nothing.
+      for (const attempt of attempts)
+        if (this.#judge(own, { ...own, step: attempt }) !== undefined)
+          this.#experiment.count('checks', 'access')
+      if (copy === undefined || read !== undefined) continue
+      if (hasEffect(await this.#play({ ...copy, id: ++this.#lastId })))
+        this.#copies.set(step.id, this.#lastId)
     }
     return undefined
+  }
+
+  async #intrude(own: Baseline, attempts: readonly Step[]): Promise<Intrusion | undefined> {
+    for (const each of attempts) {
+      const step = { ...each, id: ++this.#lastId }
+      if (step.id === this.#omitted?.attemptId)
+        return this.#judge(own, {
+          ...own,
+          step,
+          reply: NO_REPLY,
+          turn: await this.#waitFor(this.#omitted),
+        })
+      const attempt = await this.#play(step)
+      const { access, isQuery } = step.endpoint
+      // Without a declaration, a page that needs no credentials is taken to be public.
+      if (
+        step.user === undefined &&
+        access === 'undeclared' &&
+        isQuery &&
+        attempt.reply.kind === 'ok'
+      )
+        break
+      const intrusion = this.#judge(own, attempt)
+      if (intrusion !== undefined) return intrusion
+    }
+    return undefined
+  }
+
+  /** Returns an ordinary user's step as the imitator would send it, with their own IDs and made-up values. */
+  #copy({ step, turn }: Baseline, user: string): Step | undefined {
+    if (step.user === undefined || step.signsIn || isPrivileged(step.user)) return undefined
+    const old = JSON.stringify([...turn.before.values()])
+    const input = mapLeaves(renumberReferences(step.input, this.#copies), (value) => {
+      if (typeof value !== 'string' || !/^(?!\{\{|\d{4}-\d\d-).*\d/.test(value)) return value
+      if (!old.includes(value))
+        this.#aliases.set(
+          value,
+          value.replace(/\d(?=\d*\D*$)/, (digit) => (digit === '9' ? '8' : '9')),
+        )
+      return this.#aliases.get(value) ?? value
+    })
+    return { ...step, user, input }
   }
 
   async #waitFor({ turn: { endedAtUs } }: Intrusion): Promise<Turn> {
@@ -151,7 +207,8 @@ class AccessCheck {
   /** Registers the stranger in the same way as the first user. Returns who can repeat requests. */
   async #signIn(steps: readonly Step[]): Promise<readonly (string | undefined)[]> {
     const { sessions } = this.#player
-    const first = steps.find(({ signsIn }) => signsIn)?.user
+    const signIns = steps.filter(({ signsIn }) => signsIn)
+    const first = (signIns.find(({ user }) => !isPrivileged(user)) ?? signIns[0])?.user
     const end = steps.findLastIndex(({ signsIn, user }) => signsIn === true && user === first)
     const own = steps
       .slice(0, end + 1)
@@ -166,6 +223,7 @@ class AccessCheck {
         ...step,
         id: this.#lastId,
         user: STRANGER,
+        isPromoted: false,
         input: rename(renumberReferences(step.input, ids)),
       })
     }
@@ -185,7 +243,7 @@ class AccessCheck {
   }
 
   async #play(step: Step): Promise<Baseline> {
-    const played = await playStep(this.#player, step)
+    const played = await this.#player.playStep(step)
     for (const { table, before, after } of played.turn.changes)
       if (before === undefined && after !== undefined)
         this.#creators.set(keyOf(played.turn.after, table, after), step)
@@ -198,31 +256,32 @@ class AccessCheck {
     const owner = original.step.user
     const creatorOf = (table: string, row: JsonObject): Step | undefined =>
       this.#creators.get(keyOf(turn.before, table, row))
-    const classify = (table: string, row: JsonObject, depth = 0): Ownership => {
+    const classify = (table: string, row: JsonObject, isReading: boolean, depth = 0): Ownership => {
       const creator = creatorOf(table, row)
       const isShared =
-        options.allow?.data?.includes(table) === true ||
-        (step.endpoint.isQuery && isMarkedPublic(row))
+        options.allow?.data?.includes(table) === true || (isReading && isMarkedPublic(row))
       if (isShared) return 'unrelated'
-      if (this.#isPrivate(row, creator, owner, step)) return 'private'
+      if (this.#isPrivate(row, creator, owner, { ...step, isReading })) return 'private'
       if (creator?.user !== owner) return 'unrelated'
       const parents = depth < PARENTS_MAX ? listParents(turn.before, row) : []
-      return parents.some((each) => classify(each.table, each.row, depth + 1) === 'private')
+      return parents.some(
+        (each) => classify(each.table, each.row, isReading, depth + 1) === 'private',
+      )
         ? 'private'
         : 'related'
     }
     const changed = turn.changes.filter(
       (each) =>
         each.before !== undefined &&
-        classify(each.table, each.before) === 'private' &&
+        classify(each.table, each.before, step.endpoint.isQuery) === 'private' &&
         isHarmful(each, ignored),
     )
     // A response that was the same before a row existed has not come from that row.
     const isDefault =
       formatNormalized(reply.body) === formatNormalized(this.#defaults.get(keyOfRequest(step)))
     const read =
-      step.endpoint.isQuery && reply.kind === 'ok'
-        ? listDisclosedRows(attempt, classify).find(
+      reply.kind === 'ok'
+        ? listDisclosedRows(attempt, (table, row) => classify(table, row, true)).find(
             ({ table, row }) => !isDefault || creatorOf(table, row) === undefined,
           )
         : undefined
@@ -231,7 +290,7 @@ class AccessCheck {
     const intruder = describeIntruder(step.user)
     return {
       check: `${step.endpoint.name} keeps users apart`,
-      detail: `${intruder} ${read === undefined ? 'changed' : 'read'} a row of ${table} that belongs to ${original.step.user}`,
+      detail: `${intruder} ${read === undefined ? 'changed' : 'read'} a row of ${table} that is not theirs`,
       evidence: [
         isRead(original) ? 'As the owner:' : 'As the owner, in a run with other IDs:',
         formatSent(original),
@@ -254,7 +313,7 @@ class AccessCheck {
     row: JsonObject,
     creator: Step | undefined,
     owner: string | undefined,
-    attempt: Step,
+    attempt: Step & { readonly isReading: boolean },
   ): boolean {
     const { id, tenant } = this.#player.sessions.get(owner ?? '')?.principal ?? {}
     const columns = Object.entries(row).filter(([, value]) => value !== null)
@@ -264,6 +323,8 @@ class AccessCheck {
         ([name, value]) =>
           value === wanted && !/_by$|^author|^creator|^seller|^assign/.test(toWords(name)),
       )
+    // Whoever has registered it is not the intruder.
+    if (creator !== undefined && creator.user === undefined && isAccount(row)) return true
     if (creator !== undefined && creator.user === attempt.user) return false
     if (creator?.user !== owner && !holds(id) && !holds(tenant)) return false
     const isColleague =
@@ -271,14 +332,26 @@ class AccessCheck {
       tenant === this.#player.sessions.get(attempt.user ?? '')?.principal?.tenant
     if (isColleague) return has(OWNER_COLUMN) && holds(id)
     if (tenant !== undefined && (holds(tenant) || has(TENANT_COLUMN))) return true
-    if (owner === ADMIN) return false
+    if (isPrivileged(owner)) return false
     return (
       holds(id) ||
       has(OWNER_COLUMN) ||
       creator?.signsIn === true ||
-      (has(AUTHOR_COLUMN) && !attempt.endpoint.isQuery)
+      (has(AUTHOR_COLUMN) && !attempt.isReading)
     )
   }
+}
+
+/** Lists the imitator's request with each of the owner's references in turn. */
+function listMixtures(original: Step, copy: Step | undefined): readonly Step[] {
+  if (copy === undefined) return []
+  const own = new Map(listLeaves(copy.input).map(([path, value]) => [path.join(), value]))
+  return listLeaves(original.input)
+    .filter(([path, value]) => listDependencies(value).length > 0 && own.get(path.join()) !== value)
+    .map(([place, value]) => ({
+      ...copy,
+      input: mapLeaves(copy.input, (leaf, path) => (path.join() === place.join() ? value : leaf)),
+    }))
 }
 
 /** False for a query that uses something up. */

@@ -15,14 +15,16 @@ import { isObject, type JsonObject } from '../../../map/index.ts'
 import type { Table } from '../../checks/data/snapshot.ts'
 import { findOperationByRoute, findOperationName } from '../../checks/operations.ts'
 import { classifyStatement } from '../../database/classify-statement.ts'
+import type { Query } from '../../database/postgres.ts'
 import type { StatementHooks } from '../../database/server.ts'
 import type { Session } from '../../database/session.ts'
 import { CLIENT } from '../../kernel/process.ts'
 import type { RoutedRequest } from '../../network/exchange.ts'
 import type { Interception } from '../../network/interception.ts'
+import type { Call, Commit } from '../../requests/directed-fault.ts'
 import { parseBody } from '../../requests/reply.ts'
 import type { RunControls, RunObserver } from '../driver.ts'
-import type { Call, Commit, Disturbance } from './disturbance.ts'
+import type { Disturbance } from './disturbance.ts'
 
 const STUCK_FAILURES_MIN = 7
 
@@ -34,8 +36,10 @@ export class Activity {
   readonly commits: Commit[] = []
   /** The application's statements and the workflow steps that ran. */
   readonly reached: Set<string> = new Set()
-  /** The tables that workflow steps wrote, as `database.table`. */
-  readonly workflowWrites: Set<string> = new Set()
+  /** The application's statements, in full. */
+  readonly statements: (Query & { readonly database: string })[] = []
+  /** The workflow step that last wrote each `database.table`. */
+  readonly workflowWrites: Map<string, string> = new Map()
   readonly workflowEvents: Extract<TelemetryEvent, { readonly type: 'workflow' }>[] = []
   hasJobs = false
   /** True if PostgreSQL asked the application to retry a transaction. */
@@ -78,6 +82,9 @@ export class Activity {
     )
   }
 }
+
+/** Matches the strings and numbers in a statement. */
+export const LITERAL: RegExp = /'[^']*'?|(?<![\w$])\d+/g
 
 const WRITTEN_TABLE = /\b(?:into|(?<!\b(?:for|key|do)\s+)update|delete\s+from)\s+([\w."]+)/gi
 
@@ -188,14 +195,16 @@ export class ActivityObserver implements RunObserver {
   #createHooks(database: string): StatementHooks {
     return {
       delayUs: (session, { text }) => {
-        const { changesRows, commits } = classifyStatement(text)
+        const { changesRows, commits, isUserStatement } = classifyStatement(text)
+        if (changesRows && isUserStatement)
+          return this.disturbance?.chooseWriteDelayUs(session) ?? 0
         const isDelayed = changesRows || (commits && this.#uncommitted.has(session))
         return isDelayed ? (this.disturbance?.chooseDelayUs() ?? 0) : 0
       },
       onError: (code) => {
         if (code === '40001') this.activity.hasSerializationFailure = true
       },
-      onStatement: (session, { text }, hasWritten) => {
+      onStatement: (session, { text, params }, hasWritten) => {
         const { activity } = this
         const { summary, isUserStatement, isControl, rollsBack } = classifyStatement(text)
         const tables = [...(hasWritten ? text.matchAll(WRITTEN_TABLE) : [])].map(
@@ -206,10 +215,14 @@ export class ActivityObserver implements RunObserver {
           return
         }
         // Some SQL clients write values into the text.
-        const statement = summary.replaceAll(/'[^']*'?|(?<![\w$])\d+/g, '?')
-        if (isUserStatement && !isControl) activity.reached.add(`sql ${database} ${statement}`)
-        if (activity.workflowStep !== undefined)
-          for (const table of tables) activity.workflowWrites.add(table)
+        const statement = summary.replaceAll(LITERAL, '?')
+        if (isUserStatement && !isControl) {
+          activity.reached.add(`sql ${database} ${statement}`)
+          activity.statements.push({ database, text, params })
+        }
+        const { workflowStep } = activity
+        if (workflowStep !== undefined)
+          for (const table of tables) activity.workflowWrites.set(table, workflowStep)
         if (hasWritten) this.#uncommitted.set(session, statement)
         const write = this.#uncommitted.get(session)
         if (write === undefined || session.status !== 'idle') return

@@ -24,8 +24,7 @@ import type { SeedResult } from '../results.ts'
 import { checkCompensation } from './compensations.ts'
 import { describeFault } from './disturbance.ts'
 import { type Experiment, type Finding, formatSent } from './experiment.ts'
-import { type Baseline, hasEffect } from './explorer.ts'
-import type { Move, Player, Turn } from './player.ts'
+import { type Baseline, hasEffect, type Move, type Player, type Turn } from './player.ts'
 import { isExplained, isJudged, listSerialMoves, repeatsIssuedValue } from './verdict.ts'
 
 /** A move's result, and the run that it was part of. */
@@ -33,9 +32,6 @@ interface Observed {
   readonly value: Turn
   readonly result: SeedResult
 }
-
-/** How often a seed continues with the remaining moves after a difference that was explained. */
-const ROUNDS_MAX = 2
 
 /** A choice between two values is the same in this many runs once in a thousand times. */
 const CONTROLS_MAX = 10
@@ -74,10 +70,15 @@ export async function compareMoves(
   disturbed: readonly Move[],
 ): Promise<void> {
   let remaining = disturbed
-  for (let round = 0; round < ROUNDS_MAX && remaining.length > 0; round += 1) {
-    const moves = planMoves(baseline, remaining)
+  // Each round goes on after the difference that the last one has explained.
+  while (remaining.length > 0) {
+    const all = planMoves(baseline, remaining)
+    const moves = all.slice(0, all.findLastIndex((move) => remaining.includes(move)) + 1)
     const played = await new Comparison(experiment, baseline).check(moves)
-    remaining = remaining.filter((move) => moves.indexOf(move) >= played)
+    const left = remaining.filter((move) => moves.indexOf(move) >= played)
+    // An undisturbed move has differed, as it would in every further round.
+    if (left.length === remaining.length) return
+    remaining = left
   }
 }
 
@@ -101,18 +102,18 @@ class Comparison {
     const ended = await experiment.run(async (player) => {
       for (const move of moves) {
         const turn = await this.#play(player, move)
-        for (const fault of turn.faults) experiment.count('faults', describeFault(fault))
+        if (move.name !== undefined && turn.faults.length === (move.faults ?? []).length)
+          experiment.count('attacks', move.name)
         if (move.pace === 'concurrent') experiment.count('checks', 'races')
         else if (turn.faults.length > 0) experiment.count('checks', 'effects')
         if (!this.#matches(player, turn)) {
           const wasCompleted = this.#findBaseline(turn).every(
             ({ activity }) => activity.compensations === 0,
           )
-          const finding = checkCompensation(
-            experiment,
-            turn,
-            wasCompleted && turn.faults.length > 0,
-          )
+          const finding = checkCompensation(experiment, turn, {
+            completed: this.#findBaseline(turn)[0],
+            isCausedByFault: wasCompleted && turn.faults.length > 0,
+          })
           // A system that is still busy gets the liveness check.
           if (finding !== undefined || turn.backlog < Infinity) player.run.stop()
           return { move, turn, finding }
@@ -125,6 +126,10 @@ class Comparison {
     const { move, turn, finding } = ended.value
     // The summary lists a statement that the database engine got wrong.
     if (ended.result.engineLimits.some(({ isUnreliable }) => isUnreliable)) return moves.length
+    // An earlier fault can have left a trace in memory, which the serial runs would share. So the move is repeated without it.
+    const isTainted = this.#prefix.some(({ faults = [] }) => faults.length > 0)
+    if (finding === undefined && isTainted && experiment.catalog.traced.length === 0)
+      return this.#prefix.length
     if (finding !== undefined) experiment.report(finding, ended.result)
     else if (isJudged(turn, this.#findBaseline(turn)))
       await this.#judge(move, { value: turn, result: ended.result })

@@ -2,13 +2,14 @@
  * Checks that a request that was compensated or refused leaves nothing behind.
  *
  * A compensation does not restore the old rows: a reservation stays, marked as released. So the
- * check looks only at quantities, and at effects that nothing has tried to undo.
+ * check looks only at quantities, at states that mean success, and at effects that nothing has tried to undo.
  */
 import { formatChanges, listQuantities } from '../../checks/data/compare.ts'
-import { namesLog, toWords } from '../../checks/data/names.ts'
+import { namesLog, namesReservation, toWords } from '../../checks/data/names.ts'
 import type { RowChange } from '../../checks/data/snapshot.ts'
 import { CLIENT } from '../../kernel/process.ts'
 import { type Experiment, type Finding, formatSent } from './experiment.ts'
+import { describeTransition } from './lineage.ts'
 import type { Turn } from './player.ts'
 
 /** What was not undone. */
@@ -17,20 +18,21 @@ interface Remainder {
   readonly changes: readonly RowChange[]
 }
 
-const RESERVED = /(?:^|_)(?:reserved|held|booked|taken|sold)(?:_|$)/
-
 /** A number with such a name may only ever grow. */
 const COUNTER =
   /(?:^|_)(?:count|counter|seq|sequence|next|last|number|failed|failures|cancell?ed|refunded|released)(?:_|$)/
 
 /**
  * Returns a finding if the turn's only request was compensated or refused, but not completely.
- * `isCausedByFault` says that the request was not compensated in the baseline.
+ * `completed` is its turn in the baseline, and `isCausedByFault` says that only a directed fault has made it fail.
  */
 export function checkCompensation(
   experiment: Experiment,
   turn: Turn,
-  isCausedByFault = false,
+  {
+    completed,
+    isCausedByFault = false,
+  }: { readonly completed?: Turn | undefined; readonly isCausedByFault?: boolean } = {},
 ): Finding | undefined {
   const {
     activity,
@@ -54,6 +56,7 @@ export function checkCompensation(
   )
   const remainder = isCompensated
     ? (findQuantity(turn, changes, experiment.ignored) ??
+      findState(turn, changes, completed) ??
       findProviderEffect(turn, changes, isCausedByFault) ??
       (stuckReason === undefined ? undefined : { detail: stuckReason, changes }))
     : findLoneCommand(turn, changes)
@@ -89,7 +92,7 @@ function findQuantity(
       // The handler that starts a workflow can also reserve something for it, but more often it only counts.
       const isTaken = activity.workflowWrites.has(table)
         ? !COUNTER.test(toWords(column))
-        : RESERVED.test(toWords(column))
+        : namesReservation(column)
       return to < from || (isTaken && !isOffset)
     })
     if (left !== undefined)
@@ -99,6 +102,34 @@ function findQuantity(
       }
   }
   return undefined
+}
+
+/** Finds an existing row that a compensated step has left in the state that a successful run gives it. */
+function findState(
+  { activity, backlog }: Turn,
+  changes: readonly RowChange[],
+  completed: Turn | undefined,
+): Remainder | undefined {
+  if (!activity.isCompensated || backlog === Infinity || completed?.activity.compensations !== 0)
+    return undefined
+  const successful = new Set(completed.changes.map(describeTransition))
+  const change = changes.find((each) => {
+    const transition = describeTransition(each)
+    const writer = activity.workflowWrites.get(each.table)
+    return (
+      transition.startsWith(`${each.table} updated `) &&
+      successful.has(transition) &&
+      activity.workflowEvents.some(
+        ({ step, change: event }) => step === writer && event === 'step-compensated',
+      )
+    )
+  })
+  return (
+    change && {
+      detail: `a row of ${change.table} has the same state after the compensation as after a successful run`,
+      changes: [change],
+    }
+  )
 }
 
 /** Finds a step that had an effect at a provider, and whose compensation had none there. */

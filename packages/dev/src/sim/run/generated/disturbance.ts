@@ -7,36 +7,8 @@
 import { CLIENT, type Incarnation, type Process } from '../../kernel/process.ts'
 import type { Interception } from '../../network/interception.ts'
 import type { Choices } from '../../requests/choices.ts'
+import type { Call, Commit, DirectedFault } from '../../requests/directed-fault.ts'
 import type { RunControls } from '../driver.ts'
-
-/** A request from one process to another. */
-export interface Call {
-  readonly caller: string
-  readonly callee: string
-  readonly operation: string
-  readonly kind: 'command' | 'query' | 'event'
-  readonly isExternal: boolean
-}
-
-/** A transaction that changed the application's data, with its last write. */
-export interface Commit {
-  readonly service: string
-  readonly write: string
-}
-
-/** A fault at one place. A crash precedes the request or the response to a call, or follows a commit. */
-export type DirectedFault =
-  | {
-      readonly kind:
-        | 'response-loss'
-        | 'one-way-partition'
-        | 'connection-refused'
-        | 'delay'
-        | 'crash'
-      readonly call: Call
-    }
-  | { readonly kind: 'crash'; readonly commit: Commit }
-  | { readonly kind: 'clock-jump' | 'crash'; readonly service: string }
 
 /** A partition outlasts the usual deadlines, so that the caller's code sees an unknown outcome. */
 const PARTITION_MS = 6_000
@@ -45,6 +17,8 @@ const DOWN_MS = 200
 const JUMP_MS = 3_000
 /** The longest delay of a write or a message in a race. It exceeds the latency of a few statements. */
 const RACE_DELAY_US_MAX = 60_000
+/** It exceeds the usual difference between the latencies of two requests. */
+const ALIGNMENT_US = 250_000
 
 /** Lists the faults that can affect these calls and commits. */
 export function listFaults(
@@ -104,6 +78,8 @@ export class Disturbance {
   readonly #jumpMs: number
   readonly #pending: DirectedFault[]
   readonly #timing: Choices | undefined
+  readonly #alignedWriters = new Set<unknown>()
+  #aligned = 0
   #partition: { readonly operation: string; readonly untilUs: number } | undefined
 
   /** With `timing`, writes and messages are delayed at random, which widens the windows of races. */
@@ -127,6 +103,18 @@ export class Disturbance {
   /** Corrects the clocks again. */
   end(): void {
     for (const process of this.#listAffected('clock-jump')) process.jump(this.#jumpMs)
+  }
+
+  /** In a race of like requests, each one's first write waits until the others have made their checks. */
+  chooseWriteDelayUs(writer: unknown): number {
+    const isFirst = this.#alignedWriters.size < this.#aligned && !this.#alignedWriters.has(writer)
+    if (isFirst) this.#alignedWriters.add(writer)
+    return (isFirst ? ALIGNMENT_US : 0) + this.chooseDelayUs()
+  }
+
+  /** Makes that many requests wait before their first write. */
+  align(requests: number): void {
+    this.#aligned = requests
   }
 
   chooseDelayUs(): number {

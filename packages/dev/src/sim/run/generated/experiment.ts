@@ -7,10 +7,13 @@ import { type Layouts, ROWS_MAX } from '../../checks/data/snapshot.ts'
 import { type Allow, formatAllowLine } from '../../checks/verdict/allow.ts'
 import { OutcomeCounter } from '../../checks/verdict/outcomes.ts'
 import type { Catalog } from '../../requests/catalog.ts'
+import { type Attack, encodeSequence, type SavedStep } from '../../requests/sequence.ts'
 import type { Step } from '../../requests/step.ts'
 import type { RunControls } from '../driver.ts'
 import type { RunOptions } from '../options.ts'
 import type { Exercised, SeedResult } from '../results.ts'
+import { combineRuns } from '../summary.ts'
+import type { Stage } from '../../checks/violation.ts'
 import { ActivityObserver } from './activity.ts'
 import { Player, type PlayerContext, type Sent, type Turn } from './player.ts'
 import { findErrorName, formatStatus } from '../../requests/reply.ts'
@@ -26,6 +29,9 @@ export interface Finding {
   readonly tables: readonly string[]
   readonly turn: Turn
 }
+
+/** A saved step with its endpoint. */
+export type LoadedStep = Step & Omit<SavedStep, 'operation'>
 
 /** Runs the seed once, from freshly restored databases. */
 export type RunOnce = (options: RunOptions) => Promise<SeedResult>
@@ -50,9 +56,10 @@ export class Experiment implements PlayerContext {
   /** The tables and columns that are not compared. */
   ignored: Set<string>
   /** The steps of the baseline, including one that a violation has interrupted. */
-  steps: Step[] = []
+  steps: LoadedStep[] = []
   readonly results: SeedResult[] = []
   readonly errors: Record<string, string> = {}
+  readonly obstacles: Record<string, string> = {}
   /** The first run that had a violation. No further runs follow it. */
   failure: SeedResult | undefined
   readonly #runOnce: RunOnce
@@ -72,12 +79,46 @@ export class Experiment implements PlayerContext {
     for (const note of given.catalog.notes) this.count('notes', note)
   }
 
-  get exercised(): Exercised {
-    return { ...this.#counter.outcomes, errors: this.errors }
+  count(category: Exclude<keyof Exercised, 'errors' | 'obstacles'>, name: string, times = 1): void {
+    this.#counter.add(category, name, times)
   }
 
-  count(category: Exclude<keyof Exercised, 'errors'>, name: string, times = 1): void {
-    this.#counter.add(category, name, times)
+  /** Finds the endpoints of saved steps. A step whose operation no longer exists is left out. */
+  load(saved: readonly SavedStep[]): readonly LoadedStep[] {
+    return saved.flatMap(({ operation, ...step }) => {
+      const endpoint = this.catalog.callable.get(operation)
+      if (endpoint === undefined)
+        this.count(
+          'notes',
+          `a saved request to ${operation} was left out, because that no longer exists`,
+        )
+      return endpoint === undefined ? [] : { ...step, endpoint }
+    })
+  }
+
+  /** Returns the steps in the form in which they are saved. */
+  save(): readonly SavedStep[] {
+    const names = new Map([...this.catalog.callable].map(([name, endpoint]) => [endpoint, name]))
+    return this.steps.map(({ endpoint, simplest, ...step }) => ({
+      ...step,
+      operation: names.get(endpoint) ?? endpoint.name,
+      ...(JSON.stringify(simplest) !== JSON.stringify(step.input) && { simplest }),
+    }))
+  }
+
+  /** Combines the runs into one result. A violation gets the steps, and the attacks of the stage that found it. */
+  conclude(stage: Stage, attacks: readonly Attack[]): SeedResult {
+    const { failure, errors, obstacles } = this
+    const result = combineRuns(this.results, failure)
+    const exercised = { ...this.#counter.outcomes, errors, obstacles }
+    if (failure === undefined) return { ...result, exercised }
+    const sequence = encodeSequence({ steps: this.save(), attacks })
+    const requests = this.steps.map(({ id, endpoint, input, user, isPromoted }) => ({
+      id,
+      text: `${endpoint.name} ${formatValue(input)}${user === undefined ? '' : ` as ${user}`}${isPromoted ? ', whose role is then set in the database' : ''}`,
+    }))
+    const violations = result.violations.map((each) => ({ ...each, stage, sequence }))
+    return { ...result, exercised, requests, violations }
   }
 
   /** True if the scenario allows what a check may find in an operation. */
@@ -94,13 +135,7 @@ export class Experiment implements PlayerContext {
     overrides: Partial<RunOptions> = {},
   ): Promise<{ readonly value: Value; readonly result: SeedResult } | undefined> {
     if (this.failure !== undefined) return undefined
-    const {
-      plan: _plan,
-      onlyClients: _steps,
-      previousVersion: _previous,
-      allow,
-      ...options
-    } = this.options
+    const { plan: _plan, previousVersion: _previous, allow, ...options } = this.options
     const called = [
       ...this.catalog.endpoints,
       ...this.catalog.recordings.flat().map(({ endpoint }) => endpoint),
@@ -153,6 +188,7 @@ export class Experiment implements PlayerContext {
       check,
       detail,
       evidence: [...finding.evidence, formatAllowLine(...finding.allow)],
+      stepIds: turn.sent.map(({ step }) => step.id),
       atMs: turn.endedAtUs / 1_000,
       faults: result.faultsFired,
       ...(this.options.database === 'postgres' && { database: this.options.database }),

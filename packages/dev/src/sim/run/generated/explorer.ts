@@ -1,364 +1,421 @@
 /**
- * Chooses the steps of a workload while it runs without faults, one request at a time.
+ * Chooses the requests of a walk (ADR 0094).
  *
- * It prefers operations that have not succeeded, and those that have just reached new statements or
- * workflow steps. After a write it often sends a similar request, which the race check can overlap with it.
- *
- * Invariants:
- *   X1. The steps depend only on the seed and the system, not on other seeds, so a seed replays alone.
+ * A request that reaches something new is extended: it is repeated, and followed by each operation that
+ * takes one of its IDs or reads one of its tables. This is RESTler's search for sequences (Atlidakis et
+ * al., ICSE 2019), with the coverage feedback of a fuzzer. The system is not restarted in order to go
+ * back to a state. The requests that led there are sent again, with new values.
  */
-import { assert } from 'holdfast/internal'
-import { listQuantities, normalize } from '../../checks/data/compare.ts'
-import { toWords } from '../../checks/data/names.ts'
-import { NOT_REPRODUCED } from '../../requests/catalog.ts'
-import { Choices } from '../../requests/choices.ts'
+import { listQuantities } from '../../checks/data/compare.ts'
+import { namesId, toSingular, toWords } from '../../checks/data/names.ts'
+import type { RowChange } from '../../checks/data/snapshot.ts'
 import {
   type Draft,
-  InputGenerator,
-  listOwnIds,
+  isPathParameter,
+  listVariants,
+  simplify,
   toInput,
-  toSimplestInput,
 } from '../../requests/input-generator.ts'
-import { KnownValues } from '../../requests/known-values.ts'
-import { type RecordedStep, SECRET } from '../../requests/recording.ts'
-import { formatStatus, outcomeOf } from '../../requests/reply.ts'
-import { findToken } from '../../requests/session.ts'
-import { fieldOf, mapLeaves } from '../../requests/json-leaves.ts'
-import { type Endpoint, renumberReferences, type Step, STEPS_MAX } from '../../requests/step.ts'
-import type { TracedRequest } from '../../requests/traces.ts'
-import { ADMIN, findSignIn, OUTSIDER, STRANGER } from '../../requests/users.ts'
-import type { Experiment } from './experiment.ts'
-import { type Player, type Sent, toOutput, type Turn } from './player.ts'
+import { entityOf, type KnownValue, selectForField, toEntity } from '../../requests/known-values.ts'
+import { outcomeOf } from '../../requests/reply.ts'
+import { type Endpoint, renumberReferences } from '../../requests/step.ts'
+import { isPrivileged, listFieldNames } from '../../requests/users.ts'
+import { describeTransition, listReads } from './lineage.ts'
+import { hasEffect } from './player.ts'
+import type { Visit, Walk } from './walk.ts'
 
-/** A step of the run without faults, which the other runs are compared with. */
-export interface Baseline extends Sent {
-  readonly turn: Turn
-  /** The request of a trace that it stands for. */
-  readonly traced?: TracedRequest | undefined
+/** What is known about an endpoint. */
+interface Target {
+  readonly endpoint: Endpoint
+  readonly fields: readonly string[]
+  /** The number of fields that name something. */
+  readonly references: number
+  /** True if other requests may need what it removes. */
+  readonly isDestructive: boolean
+  readonly reads: Set<string>
+  /** The tables that it read last before it was refused. They probably lack what it needs. */
+  blockers: readonly string[]
+  /** The table in which it has not found the row that its path names. */
+  subject?: string | undefined
+  /** The changes that it has been queued to follow. */
+  readonly followed: Set<string>
+  hasSucceeded: boolean
+  /** The number of tasks in which it has not succeeded. */
+  failures: number
 }
 
-/** The number of generated requests in a workload. */
-const LENGTH = { perEndpoint: 2.5, min: 12, max: 60 }
-/** The most repetitions with which the workload tries to use up a quantity. */
-const REPEATS_MAX = 10
-/** The most attempts to find values with which a required request succeeds. */
-const GUESSES_MAX = 5
-
-/** The probabilities of the workload's choices. They were tuned on the injected bugs. */
-const CHANCE = {
-  owner: 0.8,
-  firstUser: 0.5,
-  noFollowUp: 0.15,
-  sameUser: 0.6,
-  variation: 0.45,
-  variationOfSetter: 0.8,
-  usingUp: 0.7,
-  manyRepeats: 0.15,
-  repeatOfRecorded: 0.5,
-}
-/** How much an operation is preferred, by what its requests have achieved. */
-const WEIGHT = { untried: 6, failing: 3, answered: 0.3, writingMax: 8 }
-
-/** Plays a single step. */
-export async function playStep(player: Player, step: Step): Promise<Baseline> {
-  const turn = await player.play({ steps: [step] })
-  const [sent] = turn.sent
-  assert(sent !== undefined, 'a move sends each of its steps')
-  return { ...sent, turn }
+interface Task {
+  readonly target: Target
+  /** The step to extend. Without one, the task is a blind attempt. */
+  readonly after?: Visit
+  /** Sends more requests like `after`. */
+  readonly followUp?: (first: Visit, draft: Draft) => Promise<void>
+  /** Its place in the order while its endpoint has not succeeded. */
+  readonly phase: number
+  /** Its place in the order afterward. */
+  readonly chance: number
 }
 
-/** True if a step succeeded and changed something. */
-export function hasEffect({ reply, turn }: Baseline): boolean {
-  const { changes, activity } = turn
-  return (
-    reply.kind === 'ok' &&
-    (changes.length > 0 || activity.hasJobs || activity.workflowEvents.length > 0)
-  )
-}
+/** Operations that have not succeeded come first, and those that remove something wait for the others. */
+const PHASE = { extension: 0, blind: 1, retry: 2, destructive: 3, lastRetry: 7, variety: 8 }
 
-/** Generates the workload of one seed. */
+/** A walk has at most this many steps. The variety ends earlier, because later walks add more of it. */
+const LENGTH = { min: 20, base: 60, perEndpoint: 9, varietyPerEndpoint: 2 }
+const FAILURES_MAX = 10
+/** The most steps that are sent again in order to get back to a state. */
+const REDONE_MAX = 8
+/** The most repetitions with which a quantity is used up, and with which a limit on rows is looked for. */
+const REPEATS_MAX = { quantity: 10, rows: 5 }
+const CHANCE = { otherUser: 0.4, manyRows: 0.3 }
+
+const DESTRUCTIVE =
+  /^delete|(?:^|_)(?:remove|delete|archive|deactivate|ban|revoke|password|(?:log|sign)_?out)(?:_|$)/
+/** Such a value identifies something, although it is not a primary key. */
+const HANDLE = /(?:^|_)(?:code|sku|slug|token|number)$/
+
+/** Extends a walk until it reaches nothing new. */
 export class Explorer {
-  readonly #experiment: Experiment
-  readonly #player: Player
-  readonly #played: Baseline[]
-  readonly #random: Choices
-  readonly #known: KnownValues
-  readonly #inputs: InputGenerator
-  #isStuck = false
-  readonly #reached = new Set<string>()
-  readonly #weights = new Map<Endpoint, number>()
-  /** The users who have been let in where another was not. */
-  readonly #permitted = new Map<Endpoint, string>()
+  readonly #walk: Walk
+  readonly #targets: ReadonlyMap<Endpoint, Target>
+  readonly #tasks: Task[] = []
+  readonly #accountIds = new Set<unknown>()
+  /** The latest step that has reached each one's state again, or `undefined` if that has failed. */
+  readonly #copies = new Map<Visit, Visit | undefined>()
+  /** The number of visits that have been considered for extension. */
+  #reviewed = 0
 
-  /** Each step is appended to `played`, which therefore survives a run that ends at a violation. */
-  constructor(experiment: Experiment, player: Player, played: Baseline[]) {
-    this.#experiment = experiment
-    this.#player = player
-    this.#played = played
-    this.#random = new Choices(experiment.seed, 'workload')
-    this.#known = new KnownValues(player.read())
-    this.#inputs = new InputGenerator(
-      this.#random,
-      this.#known,
-      experiment.options.generate?.fields,
-    )
+  constructor(walk: Walk, endpoints: readonly Endpoint[]) {
+    this.#walk = walk
+    this.#targets = new Map(endpoints.map((each) => [each, toTarget(each)]))
   }
 
-  async explore(): Promise<void> {
-    const { seed, catalog } = this.#experiment
-    const { endpoints, recordings, traced } = catalog
-    await this.#replay(recordings[seed % recordings.length] ?? [])
-    const signIn = findSignIn(endpoints)
-    if (!this.#player.hasGivenUsers && !this.#played.some(({ step }) => step.signsIn))
-      for (const user of ['user-1', 'user-2']) await this.#signIn(signIn, user)
-    const length = Math.min(Math.max(endpoints.length * LENGTH.perEndpoint, LENGTH.min), LENGTH.max)
-    // A trace may need data that it does not create, so every other seed first generates some.
-    const end = this.#played.length + (traced.length > 0 && seed % 2 === 1 ? 0 : length)
-    // Its own operations could use that data up, so half of those seeds leave them out.
-    const candidates = endpoints.filter(
-      (each) => seed % 4 === 0 || !traced.some(({ endpoint }) => endpoint === each),
-    )
-    while (this.#played.length < end && !this.#isOver) {
-      const isEarly = this.#played.length < end - length / 2
-      const endpoint = this.#random.pickWeighted(candidates, (each) => this.#weigh(each, isEarly))
-      if (endpoint === undefined) break
-      await this.#try(endpoint, signIn.includes(endpoint))
+  /** Operations that have succeeded in the steps so far are not tried in further states, unless `isThorough`. */
+  async explore({ isThorough }: { readonly isThorough: boolean }): Promise<void> {
+    const walk = this.#walk
+    let end = walk.visits.length + LENGTH.base + LENGTH.perEndpoint * this.#targets.size
+    // Operations that need no ID come first. They may compete for the seed data, so each walk has its own order.
+    const ranked = [...this.#targets.values()].map((target) => ({
+      target,
+      rank: target.references + (target.endpoint.isQuery ? 100 : 0) + walk.random.float(),
+    }))
+    for (const { target } of ranked.toSorted((one, other) => other.rank - one.rank))
+      for (const phase of [PHASE.blind, PHASE.retry, PHASE.lastRetry])
+        this.#queue({ target, phase })
+    while (walk.visits.length < end && !walk.isOver) {
+      this.#review()
+      const filler =
+        isThorough && walk.visits.length < LENGTH.min ? walk.random.pick(ranked) : undefined
+      const task: Pick<Task, 'target'> | undefined = this.#takeTask(isThorough) ?? filler
+      if (task === undefined) return
+      if (task.target.hasSucceeded)
+        end = Math.min(
+          end,
+          walk.visits.length + LENGTH.base + LENGTH.varietyPerEndpoint * this.#targets.size,
+        )
+      await this.#run(task)
+      if (!task.target.hasSucceeded) task.target.failures += 1
     }
-    await this.#follow(traced)
-    if (this.#isStuck) this.#player.run.stop()
-    else if (this.#isOver) {
-      const reason =
-        this.#played.length >= STEPS_MAX ? `it had ${STEPS_MAX} requests` : 'the system stayed busy'
-      this.#experiment.count(
-        'notes',
-        `a workload ended at ${this.#played.at(-1)?.step.endpoint.name}, because ${reason}`,
+  }
+
+  #queue({ phase, ...task }: Omit<Task, 'chance'>): void {
+    const delay = task.target.isDestructive && phase < PHASE.destructive ? PHASE.destructive : 0
+    this.#tasks.push({ ...task, phase: phase + delay, chance: this.#walk.random.float() })
+  }
+
+  /** Among equals, the latest task comes first, so that the walk goes deep while the state is there. */
+  #takeTask(isThorough: boolean): Task | undefined {
+    const placeOf = ({ target, phase, chance, after }: Task): number => {
+      if (target.failures >= FAILURES_MAX && !target.hasSucceeded) return Infinity
+      if (!target.hasSucceeded) return phase
+      if (after === undefined && (target.endpoint.isQuery || phase > PHASE.blind)) return Infinity
+      return isThorough || after?.draft !== undefined ? PHASE.variety + chance : Infinity
+    }
+    const places = this.#tasks.map(placeOf)
+    const first = places.reduce((least, each) => Math.min(least, each), Infinity)
+    return first === Infinity ? undefined : this.#tasks.splice(places.lastIndexOf(first), 1)[0]
+  }
+
+  #review(): void {
+    for (const visit of this.#walk.visits.slice(this.#reviewed)) {
+      this.#reviewed += 1
+      for (const { name, value } of visit.step.signsIn ? visit.values : [])
+        if (namesId(name) && /\D/.test(String(value))) this.#accountIds.add(value)
+      if (visit.step.signsIn) continue
+      const target = this.#targets.get(visit.step.endpoint)
+      for (const table of listReads(visit).keys()) target?.reads.add(table)
+      if (target !== undefined && hasWorked(visit)) target.hasSucceeded = true
+      if (target?.hasSucceeded === false) this.#reviewRefusal(target, visit)
+      if (!visit.isNew || !hasEffect(visit)) continue
+      for (const other of this.#targets.values()) this.#queueExtension(other, visit)
+      if (target !== undefined && visit.draft !== undefined)
+        this.#queueVariations(target, visit, visit.draft)
+    }
+  }
+
+  /** An operation that has got further than before follows the latest write to what has stopped it now. */
+  #reviewRefusal(target: Target, visit: Visit): void {
+    const { statements } = visit.turn.activity
+    if (visit.reply.kind === 'failed' || visit.reply.status === 403) return
+    const blockers = [...listReads(visit, statements.slice(-2)).keys()]
+    if (blockers.every((each) => target.blockers.includes(each))) return
+    target.blockers = blockers
+    if (visit.reply.status === 404)
+      target.subject = [...listReads(visit, statements.slice(-1)).keys()].find((table) =>
+        isSelectedFrom(table, statements.at(-1)?.text),
       )
-    }
-  }
-
-  /** A system that does not come to rest is left to the liveness check. */
-  get #isOver(): boolean {
-    return (
-      this.#isStuck ||
-      this.#played.length >= STEPS_MAX ||
-      this.#played.at(-1)?.turn.backlog === Infinity
+    target.followed.clear()
+    const writer = this.#walk.visits.findLast(
+      (each) =>
+        !each.step.signsIn &&
+        each.turn.changes.some(
+          ({ table, after }) => after !== undefined && blockers.includes(table),
+        ),
     )
+    if (writer !== undefined) this.#queueExtension(target, writer)
   }
 
-  get #users(): readonly string[] {
-    const all = [...this.#player.sessions].filter(
-      ([name]) => name !== STRANGER && name !== OUTSIDER,
-    )
-    const signedIn = all.filter(([, { hasCredentials }]) => hasCredentials)
-    const usable = signedIn.length > 0 && !this.#player.hasGivenUsers ? signedIn : all
-    return usable.map(([name]) => name)
-  }
-
-  /** Reading and deleting need data, so they mostly wait for the second half. */
-  #weigh(endpoint: Endpoint, isEarly: boolean): number {
-    const route = toWords(endpoint.route)
-    const weight = this.#weights.get(endpoint) ?? WEIGHT.untried
-    if (/(?:log|sign)_?out/.test(route)) return isEarly ? 0.01 : weight / 4
-    return isEarly && (endpoint.isQuery || route.startsWith('delete')) ? weight / 8 : weight
-  }
-
-  #chooseUser({ endpoint, fields }: Draft): string | undefined {
-    const owner = fields.findLast(({ source }) => (source?.user ?? ADMIN) !== ADMIN)?.source?.user
-    const regular = this.#users.filter((name) => name !== ADMIN)
-    const usual = this.#random.chance(owner === undefined ? CHANCE.firstUser : CHANCE.owner)
-      ? (owner ?? regular[0])
-      : undefined
-    return this.#permitted.get(endpoint) ?? usual ?? this.#random.pick(regular) ?? this.#users[0]
-  }
-
-  /** Sends a new request, and sometimes similar ones after it. */
-  async #try(endpoint: Endpoint, isAnonymous: boolean): Promise<void> {
-    const random = this.#random
-    const draft = this.#inputs.create(endpoint)
-    const first = await this.#sendAsPermitted(
-      draft,
-      isAnonymous ? undefined : this.#chooseUser(draft),
-    )
-    this.#inputs.learn(draft, endpoint.isQuery ? first.reply.kind === 'ok' : hasEffect(first))
-    if (!hasEffect(first) || random.chance(CHANCE.noFollowUp)) return
-    const keepsUser = isAnonymous || this.#permitted.has(endpoint) || random.chance(CHANCE.sameUser)
-    const others = this.#users.filter((name) => name !== first.step.user && name !== ADMIN)
-    const user = (keepsUser ? undefined : random.pick(others)) ?? first.step.user
-    // Repeating a request that only sets a value shows little.
-    const isSetter = this.#played.some(
-      (each) => each.step.endpoint === endpoint && each.reply.kind === 'ok' && !hasEffect(each),
-    )
-    if (random.chance(isSetter ? CHANCE.variationOfSetter : CHANCE.variation))
-      return void (await this.#send(this.#inputs.vary(draft), user))
-    for (let left = this.#chooseRepeats(first); left > 0 && !this.#isOver; left -= 1) {
-      const next = await this.#send(this.#inputs.repeat(draft), user)
-      if (!hasEffect(next) || outcomeOf(next.reply) !== outcomeOf(first.reply)) return
-    }
-  }
-
-  /** Races happen at limits, so a quantity that is nearly used up is used up. */
-  #chooseRepeats({ turn }: Baseline): number {
-    const falling = turn.changes
-      .flatMap(listQuantities)
-      .filter(({ from, to }) => to < from && to >= 0)
-    const needed = Math.min(...falling.map(({ from, to }) => Math.floor(to / (from - to)) + 1))
-    if (needed <= REPEATS_MAX && this.#random.chance(CHANCE.usingUp)) return needed
-    return this.#random.chance(CHANCE.manyRepeats) ? REPEATS_MAX / 2 : 1
-  }
-
-  async #sendAsPermitted(draft: Draft, user: string | undefined): Promise<Baseline> {
-    const first = await this.#send(draft, user)
-    if (first.reply.status !== 403 || user === ADMIN || !this.#users.includes(ADMIN)) return first
-    const second = await this.#send(draft, ADMIN)
-    const isForAll = this.#played.some(
-      ({ step, reply }) =>
-        step.endpoint === draft.endpoint && step.user !== ADMIN && reply.kind === 'ok',
-    )
-    if (second.reply.status !== 403 && !isForAll) this.#permitted.set(draft.endpoint, ADMIN)
-    return second
-  }
-
-  async #send(draft: Draft, user: string | undefined): Promise<Baseline> {
-    const hasOwnId = listOwnIds(draft).some(
-      (field) => !draft.optional.includes(draft.fields.indexOf(field)),
-    )
-    return this.#play({
-      endpoint: draft.endpoint,
-      user,
-      input: toInput(draft),
-      simplest: toSimplestInput(draft),
-      hasOwnId,
+  /** An operation follows each kind of change once. Once it has succeeded, it follows only changes to a row that it is about. */
+  #queueExtension(target: Target, after: Visit): void {
+    const { endpoint, fields, references, reads, blockers, followed, hasSucceeded } = target
+    const focus = this.#listFocus(target, after)
+    const taken = fields.flatMap((field) => selectForField(focus, endpoint, field))
+    const changes = after.turn.changes.filter((change) => {
+      const { table, before, after: row = before } = change
+      // What other steps need must not be removed.
+      if (
+        target.isDestructive &&
+        references > 0 &&
+        before !== undefined &&
+        describeTransition(change) === `${table} updated`
+      )
+        return false
+      if (
+        !hasSucceeded &&
+        change.after === undefined &&
+        !/restore|undo|undelete/i.test(endpoint.name)
+      )
+        return false
+      if (!hasSucceeded && (blockers.length > 0 || !target.isDestructive))
+        return blockers.length > 0
+          ? blockers.includes(table)
+          : taken.some(({ name }) => namesId(name) || endpoint.route.includes(name))
+      const key = after.turn.after.get(table)?.key ?? []
+      const isAbout = ({ value }: KnownValue): boolean =>
+        key.length === 0 || key.some((column) => row?.[column] === value)
+      return taken.some(isAbout) || (reads.has(table) && references === 0)
     })
+    const kinds = changes.map(describeTransition)
+    if (after.turn.changes.length === 0 && taken.length > 0) kinds.push(after.step.endpoint.name)
+    if (kinds.every((each) => followed.has(each))) return
+    for (const each of kinds) followed.add(each)
+    // Many operations can share a table. One that takes none of the step's IDs is probably about other rows.
+    const isLoose = taken.length === 0 && references === 1 && reads.size === 1
+    this.#queue({ target, after, phase: isLoose ? PHASE.lastRetry : PHASE.extension })
   }
 
-  async #play(partial: Omit<Step, 'id'>): Promise<Baseline> {
-    const step = { ...partial, id: this.#played.length + 1 }
-    this.#experiment.steps.push(step)
-    const played = await playStep(this.#player, step)
-    const { input, reply, turn } = played
-    this.#played.push(played)
-    // The compensation check reports this. The liveness check would first retry it for an hour.
-    if (
-      turn.activity.stuckReason !== undefined &&
-      !this.#experiment.allows('compensations', step.endpoint.name)
-    )
-      this.#isStuck = true
-    if (hasEffect(played) || (reply.kind === 'ok' && step.endpoint.isQuery))
-      this.#known.addStep(step, input, toOutput(reply, turn.changes))
-    const isNew = [...turn.activity.reached].some((each) => !this.#reached.has(each))
-    for (const each of turn.activity.reached) this.#reached.add(each)
-    const weight = weighResults(this.#played.filter((each) => each.step.endpoint === step.endpoint))
-    this.#weights.set(step.endpoint, isNew ? 2 * weight : weight)
-    return played
+  /** The accounts of the users are left alone, because the walk cannot go on without them. */
+  #listFocus(target: Target, after: Visit): readonly KnownValue[] {
+    return listFocus(target, after).filter(({ value }) => !this.#accountIds.has(value))
   }
 
-  async #signIn([register, logIn]: readonly Endpoint[], user: string): Promise<void> {
-    if (register === undefined) return
-    for (let guess = 0; guess < GUESSES_MAX; guess += 1) {
-      const input = toInput(this.#inputs.create(register, { isNew: true }))
-      const { reply } = await this.#play({ endpoint: register, user, input, signsIn: true })
-      if (reply.kind !== 'ok') continue
-      if (logIn === undefined || findToken(reply.body) !== undefined) return
-      const credentials = toInput(withValues(this.#inputs.create(logIn), input, fieldOf))
-      return void (await this.#play({ endpoint: logIn, user, input: credentials, signsIn: true }))
+  #create(target: Target, after?: Visit): Draft {
+    const { inputs, known } = this.#walk
+    const latest = known
+      .filter(
+        () => after === undefined,
+        ({ entity, name }) => name === 'id' && entity === toEntity(target.subject ?? ''),
+      )
+      .slice(-1)
+    const focus =
+      after === undefined
+        ? latest.flatMap((each) => relabel(target, each))
+        : this.#listFocus(target, after)
+    return inputs.create(target.endpoint, { focus })
+  }
+
+  /** The best race is between the last request that succeeds and the first that does not. */
+  #queueVariations(target: Target, after: Visit, original: Draft): void {
+    const { random, inputs } = this.#walk
+    const queue = (followUp: NonNullable<Task['followUp']>): void =>
+      this.#queue({ target, after, followUp, phase: PHASE.variety })
+    const hasQuantity = after.turn.changes.flatMap(listQuantities).length > 0
+    if (target.reads.size === 0 && !hasQuantity && after.turn.activity.commits.length < 2) return
+    for (const index of inputs.listVariations(original).keys())
+      queue(async (first, draft) => {
+        const user = random.chance(CHANCE.otherUser) ? this.#findOther(first) : first.step.user
+        const varied = inputs.listVariations(draft)[index]
+        if (varied !== undefined) await this.#walk.send(varied, user, { after: [first.step.id] })
+      })
+    if (this.#findOther(after) !== after.step.user)
+      queue(async (first, draft) => this.#repeat(first, draft, 1, this.#findOther(first)))
+    if (hasQuantity || random.chance(CHANCE.manyRows))
+      queue(async (first, draft) =>
+        this.#repeat(first, draft, hasQuantity ? REPEATS_MAX.quantity : REPEATS_MAX.rows),
+      )
+  }
+
+  #findOther({ step: { user } }: Visit): string | undefined {
+    if (user === undefined || isPrivileged(user)) return user
+    return this.#walk.users.find((each) => each !== user && !isPrivileged(each)) ?? user
+  }
+
+  async #run({
+    target,
+    after,
+    followUp,
+  }: Pick<Task, 'target' | 'after' | 'followUp'>): Promise<void> {
+    if (after === undefined) return void (await this.#attempt(target))
+    if (followUp !== undefined) {
+      const first = (await this.#redo(after)) ?? (await this.#attempt(target))
+      if (first.draft !== undefined && hasEffect(first)) await followUp(first, first.draft)
+      return
+    }
+    for (let variant = 0, count = 1; variant < count && !this.#walk.isOver; variant += 1) {
+      const latest = this.#copies.get(after) ?? after
+      const state = this.#walk.lineage.isSuperseded(latest.step.id)
+        ? await this.#redo(after)
+        : latest
+      if (state === undefined) return
+      const drafts = listVariants(this.#create(target, state))
+      count = drafts.length
+      await this.#attempt(target, state, drafts[variant])
     }
   }
 
-  /** Plays a recording, and sends some of its writes twice. */
-  async #replay(recording: readonly RecordedStep[]): Promise<void> {
+  /** Sends a request, and its simplest form if it fails. One that reaches something new is repeated. */
+  async #attempt(target: Target, after?: Visit, given?: Draft): Promise<Visit> {
+    const walk = this.#walk
+    let draft = given ?? this.#create(target)
+    let visit = await walk.sendAsPermitted(draft, walk.chooseUser(draft, after?.step.user), {
+      near: after,
+    })
+    const isSimplest = JSON.stringify(toInput(simplify(draft))) === JSON.stringify(toInput(draft))
+    if (visit.reply.kind !== 'ok' && !isSimplest && visit.reply.status !== 403) {
+      draft = simplify(draft)
+      visit = await walk.sendAsPermitted(draft, walk.chooseUser(draft, after?.step.user), {
+        near: after,
+      })
+    }
+    // What was not found would not be found under a made-up ID either.
+    if (visit.reply.status !== 404) walk.inputs.learn(draft, hasWorked(visit))
+    if (visit.reply.kind === 'failed') target.failures += FAILURES_MAX / 4
+    // A command that only checks something never has an effect.
+    if (visit.reply.kind === 'ok' && target.failures > 1) target.hasSucceeded = true
+    if (visit.isNew && hasEffect(visit)) await this.#repeat(visit, draft, 1)
+    return visit
+  }
+
+  /** Sends the same content again, until the outcome changes. */
+  async #repeat(
+    first: Visit,
+    draft: Draft,
+    timesMax: number,
+    user = first.step.user,
+  ): Promise<void> {
+    const walk = this.#walk
+    let last = first
+    for (let times = 0; times < timesMax && !walk.isOver; times += 1) {
+      last = await walk.send(walk.inputs.repeat(draft), user, { after: [last.step.id] })
+      if (!hasEffect(last) || outcomeOf(last.reply) !== outcomeOf(first.reply)) return
+    }
+  }
+
+  /** Returns a step like this one, on new rows where that is needed. */
+  async #redo(visit: Visit): Promise<Visit | undefined> {
+    const { visits } = this.#walk
+    if (this.#copies.has(visit) && this.#copies.get(visit) === undefined) return undefined
+    this.#copies.set(visit, undefined)
+    const isRepeatable = visit.turn.changes.every(
+      (each) => each.before === undefined || describeTransition(each) === `${each.table} updated`,
+    )
+    const earlier = visit.needs
+      .flatMap((id) => visits[id - 1] ?? [])
+      .filter((each) => hasEffect(each) && !each.step.signsIn)
+      .slice(-REDONE_MAX)
+    const chains = [
+      ...(isRepeatable ? [[visit]] : []),
+      ...(earlier.length > 0 ? [[...earlier, visit]] : []),
+    ]
+    for (const chain of chains) {
+      const last = await this.#resend(chain)
+      if (last === undefined || !hasEffect(last)) continue
+      this.#copies.set(visit, last)
+      return last
+    }
+    return undefined
+  }
+
+  async #resend(chain: readonly Visit[]): Promise<Visit | undefined> {
+    const walk = this.#walk
     const ids = new Map<number, number>()
-    let hasRepeated = false
-    for (const { succeeds, ...step } of recording) {
-      let played: Baseline | undefined
-      const recorded = this.#inputs.fillSecrets(step.endpoint, renumberReferences(step.input, ids))
-      for (const input of this.#guessSecrets(recorded)) {
-        if (this.#isOver) return
-        played = await this.#play({ ...step, input })
-        if (played.reply.kind === 'ok' || !succeeds) break
-      }
-      if (played === undefined) continue
-      ids.set(step.id, played.step.id)
-      // A request can rightly fail after an earlier one was sent twice.
-      if (succeeds && !hasRepeated) this.#countRecorded(step.id, played)
-      if (hasEffect(played) && this.#random.chance(CHANCE.repeatOfRecorded))
-        hasRepeated = hasEffect(await this.#play(played.step)) || hasRepeated
-    }
-  }
-
-  #countRecorded(id: number, { step, reply }: Baseline): void {
-    const name = `recorded request ${id} (${step.endpoint.name})`
-    this.#experiment.count('recorded', name, Number(reply.kind === 'ok'))
-    if (reply.kind !== 'ok')
-      this.#experiment.count('notes', `${name} now gets status ${formatStatus(reply)}`)
-  }
-
-  /** Returns the input with each of the latest tokens and codes that the system has produced. */
-  #guessSecrets(input: unknown): readonly unknown[] {
-    if (!JSON.stringify(input).includes(SECRET)) return [input]
-    const tokens = this.#known.filter(
-      ({ name, value, input: written }) =>
-        written !== value &&
-        (/token|code|otp/.test(name) || String(normalize(value)).startsWith('<id>')),
-    )
-    const distinct = [...new Map(tokens.map((each) => [each.value, String(each.input)])).values()]
-    const guesses =
-      distinct.length === 0 ? ['unknown'] : distinct.toReversed().slice(0, GUESSES_MAX)
-    return guesses.map((guess) =>
-      mapLeaves(input, (leaf) =>
-        typeof leaf === 'string' ? leaf.replaceAll(SECRET, guess) : leaf,
-      ),
-    )
-  }
-
-  /** Sends the requests of a trace, with its values if they work on this data. */
-  async #follow(requests: readonly TracedRequest[]): Promise<void> {
-    let last: Draft | undefined
-    for (const traced of requests) {
-      const { endpoint, input } = traced
-      // Requests that overlapped probably competed, so the second may well be refused.
-      const rival = traced.overlapsPrevious && last?.endpoint === endpoint ? last : undefined
-      for (let guess = 0; guess < GUESSES_MAX && !this.#isOver; guess += 1) {
-        const draft =
-          rival === undefined ? this.#inputs.create(endpoint) : this.#inputs.repeat(rival)
-        last = guess === 0 ? withValues(draft, input, String) : draft
-        const played = await this.#sendAsPermitted(last, this.#chooseUser(last))
-        const hasWorked = played.reply.kind === 'ok' || rival !== undefined
-        this.#inputs.learn(last, hasWorked)
-        if (hasWorked) this.#played.splice(-1, 1, { ...played, traced })
-        if (hasWorked) break
-        if (guess === 0 && input !== undefined)
-          this.#experiment.count(
-            'notes',
-            `${NOT_REPRODUCED} the input of ${endpoint.name}, which got status ${formatStatus(played.reply)}`,
+    const aliases = new Map<unknown, unknown>()
+    const translate = (value: unknown): unknown =>
+      aliases.get(value) ?? renumberReferences(value, ids)
+    let last: Visit | undefined
+    for (const { step, draft } of chain) {
+      if (walk.isOver) return undefined
+      const created = new Map<unknown, unknown>()
+      const after = [...ids.values()].slice(-1)
+      last = await (draft === undefined
+        ? walk.play(
+            { ...step, input: translate(step.input), simplest: translate(step.simplest) },
+            { after },
           )
-      }
+        : walk.send(walk.inputs.refresh(draft, created, translate), step.user))
+      if (!hasEffect(last)) continue
+      ids.set(step.id, last.step.id)
+      for (const [old, value] of created) aliases.set(old, value)
     }
+    return last
   }
 }
 
-/** Returns the weight of an operation after these requests to it. */
-function weighResults(own: readonly Baseline[]): number {
-  // A request that leads to many commits has many places for faults.
-  const commits = Math.max(...own.map(({ turn }) => turn.activity.commits.length))
-  if (own.some(hasEffect)) return Math.min(commits + 0.5, WEIGHT.writingMax)
-  const isAnswered = own.some(({ step, reply }) => step.endpoint.isQuery && reply.kind === 'ok')
-  return isAnswered ? WEIGHT.answered : WEIGHT.failing / own.length
+function toTarget(endpoint: Endpoint): Target {
+  const fields = [...listFieldNames(endpoint)]
+  return {
+    endpoint,
+    fields,
+    references: fields.filter((each) => namesId(each) || isPathParameter(endpoint, each)).length,
+    isDestructive: [endpoint.route, endpoint.name].some((each) => DESTRUCTIVE.test(toWords(each))),
+    reads: new Set(),
+    blockers: [],
+    followed: new Set(),
+    hasSucceeded: false,
+    failures: 0,
+  }
 }
 
-/** Gives each field of a draft the value that has the same key in `source`, unless that was redacted. */
-function withValues(
-  draft: Draft,
-  source: unknown,
-  keyOf: (path: readonly string[]) => string,
-): Draft {
-  const values = new Map<string, unknown>()
-  mapLeaves(
-    source,
-    (value, path) => /^\[.*\]$/.test(String(value)) || values.set(keyOf(path), value),
+function hasWorked(visit: Visit): boolean {
+  return visit.step.endpoint.isQuery ? visit.reply.kind === 'ok' : hasEffect(visit)
+}
+
+/** Lists the values of a step that identify something. */
+function listFocus(target: Target, { values, turn }: Visit): readonly KnownValue[] {
+  const listKeys = (changes: readonly RowChange[]): readonly unknown[] =>
+    changes.flatMap(({ table, before, after = before }) =>
+      (turn.after.get(table)?.key ?? []).map((column) => after?.[column]),
+    )
+  const keys = listKeys(turn.changes)
+  const [subject] = listKeys(turn.changes.filter(({ table }) => table === target.subject))
+  const named = values.flatMap((each) => {
+    const isKey = typeof each.value === 'string' && keys.includes(each.value)
+    if (isKey) return { ...each, isKey }
+    return namesId(each.name) || HANDLE.test(each.name) ? each : []
+  })
+  const own = named.findLast(
+    ({ value, entity }) => value === subject && entity === toEntity(target.subject ?? ''),
   )
-  const fields = draft.fields.map((field) => ({
-    ...field,
-    value: values.get(keyOf(field.path)) ?? field.value,
-  }))
-  return { ...draft, fields }
+  return [...(own === undefined ? [] : relabel(target, own)), ...named]
+}
+
+/** Offers a value for the last ID in an endpoint's path, whatever that is called. */
+function relabel({ endpoint, fields }: Target, value: KnownValue): readonly KnownValue[] {
+  const field = fields.findLast((each) => isPathParameter(endpoint, each))
+  if (field === undefined || !namesId(field)) return []
+  return [{ ...value, name: toSingular(field), entity: entityOf(endpoint, field) }]
+}
+
+function isSelectedFrom(table: string, text = ''): boolean {
+  const [, name = ''] = /\b(?:from|update)\s+([\w."]+)/i.exec(text) ?? []
+  return table.endsWith(`.${name.replaceAll('"', '').replace(/.*\./, '')}`)
 }

@@ -1,85 +1,217 @@
 /**
  * Runs one seed of a scenario that has no workload (ADR 0094).
  *
- * The first run generates the requests and is the baseline. Each stage then sends the same requests
- * again in its own runs. The seed ends at its first violation.
+ * A seed explores first if no attack is waiting. It then takes a sequence, and plays it without faults as
+ * the baseline. Each stage sends the same requests again in its own runs. The seed ends at its first violation.
  */
-import { assert, fnv1aString, HoldfastError, type System } from 'holdfast/internal'
-import { formatValue } from '../../checks/data/compare.ts'
-import { sumOutcomes } from '../../checks/verdict/outcomes.ts'
+import { HoldfastError, type System } from 'holdfast/internal'
+import { namesLog } from '../../checks/data/names.ts'
 import { type Stage, STAGES } from '../../checks/violation.ts'
 import { allowedFaultKinds } from '../../cluster/rolling-deploy.ts'
-import { mergeLimits } from '../../database/engine-limit.ts'
-import { loadCatalog } from '../../requests/catalog.ts'
-import { listDependencies } from '../../requests/step.ts'
+import type { Program } from '../../cluster/program.ts'
+import { type Catalog, loadCatalog } from '../../requests/catalog.ts'
+import {
+  type Attack,
+  decodeSequence,
+  encodeSequence,
+  type Sequence,
+} from '../../requests/sequence.ts'
+import { Campaign, type Exploration } from '../campaign.ts'
+import type { RunControls } from '../driver.ts'
 import type { RunOptions } from '../options.ts'
 import { DEFAULT_DURATIONS } from '../phases.ts'
 import type { SeedResult } from '../results.ts'
+import { combineRuns } from '../summary.ts'
 import { checkAccess } from './access.ts'
+import { listAttacks } from './attacks.ts'
 import { compareMoves, planMoves } from './comparison.ts'
 import { checkCompensation } from './compensations.ts'
 import { Experiment, formatSent, type RunOnce } from './experiment.ts'
-import { type Baseline, Explorer, playStep } from './explorer.ts'
-import { planFaults, planRaces, planTrace } from './plans.ts'
-import type { Move } from './player.ts'
-import { namesLog } from '../../checks/data/names.ts'
+import { Explorer } from './explorer.ts'
+import { describeObstacles } from './obstacles.ts'
+import { type Baseline, hasEffect, type Move } from './player.ts'
+import { playRecording, playSaved, playTrace } from './scripts.ts'
+import { type Visit, Walk } from './walk.ts'
 
-/** Without invariants, random faults find less than the other stages, so only every nth seed has them. */
-const RANDOM_FAULTS_EVERY = 3
+/** The final checks are slow, and the walk has passed them, so only every nth baseline has them. */
+const FINAL_CHECKS_EVERY = 3
 
-/** Loads the sources of the workload, and returns the function that runs a seed. */
-export async function prepareGeneratedSeeds(
+/** The documents that programs have served. Asking for one takes a run. */
+const served = new WeakMap<Program, string>()
+
+/** Returns the function that runs a seed. */
+export function prepareGeneratedSeeds(
   system: System,
   options: RunOptions,
-): Promise<(seed: number, runOnce: RunOnce) => Promise<SeedResult>> {
-  const catalog = await loadCatalog(system, options)
-  return async (seed, runOnce) =>
-    runGeneratedSeed(new Experiment({ seed, system, catalog, options }, runOnce))
+): (seed: number, runOnce: RunOnce) => Promise<SeedResult> {
+  let loaded: Catalog | undefined
+  const { campaign = new Campaign() } = options
+  return async (seed, runOnce) => {
+    const failure = await readServedDocuments(seed, options, runOnce)
+    if (failure !== undefined) return failure
+    const catalog = (loaded ??= await loadCatalog(
+      system,
+      options,
+      (program) => served.get(program) ?? '',
+    ))
+    const create = (): Experiment => new Experiment({ seed, system, catalog, options }, runOnce)
+    if (options.sequence !== undefined) return attack(create(), decodeSequence(options.sequence))
+    const results: SeedResult[] = []
+    for (const exploration of campaign.takeExplorations())
+      results.push(await explore(create(), exploration, campaign))
+    const hasFailed = results.some(
+      ({ violations, unconfirmed }) => violations.length + unconfirmed.length > 0,
+    )
+    if (hasFailed) return combineRuns(results)
+    const sequence = campaign.take() ?? { steps: [], attacks: [] }
+    const result = await attack(create(), sequence)
+    campaign.record(sequence, result)
+    return combineRuns([...results, result])
+  }
 }
 
-/** Runs the stages, and combines their runs into one result. */
-async function runGeneratedSeed(experiment: Experiment): Promise<SeedResult> {
-  const { options, catalog } = experiment
-  const whole: Baseline[] = []
-  const isReduced = (options.onlyClients ?? options.simplifiedSteps) !== undefined
-  const first = await experiment.run(
+/** Returns a result only if the run had a violation, as when a program does not start. */
+async function readServedDocuments(
+  seed: number,
+  options: RunOptions,
+  runOnce: RunOnce,
+): Promise<SeedResult | undefined> {
+  const { plan: _plan, previousVersion: _previous, programs = {}, ...settings } = options
+  const missing = Object.entries(programs).filter(
+    ([, each]) => typeof each.openapi === 'string' && !served.has(each),
+  )
+  if (missing.length === 0) return undefined
+  let controls: RunControls | undefined
+  const result = await runOnce({
+    ...settings,
+    programs,
+    faults: [],
+    driver: (run) => void (controls = run),
+    workload: async (world) => {
+      for (const [name, program] of missing)
+        served.set(program, (await world.request(name, { path: String(program.openapi) })).text)
+      controls?.stop()
+    },
+  })
+  const sequence = encodeSequence({ steps: [], attacks: [] })
+  const violations = result.violations.map((each) => ({
+    ...each,
+    seed,
+    stage: 'serial' as const,
+    sequence,
+  }))
+  return violations.length === 0 ? undefined : { ...result, violations }
+}
+
+async function explore(
+  experiment: Experiment,
+  exploration: Exploration,
+  campaign: Campaign,
+): Promise<SeedResult> {
+  let visits: readonly Visit[] = []
+  const ended = await experiment.run(
     async (player) => {
-      await new Explorer(experiment, player, whole).explore()
-      if (isReduced) player.run.stop()
+      const walk = new Walk(experiment, player)
+      visits = walk.visits
+      await playWalk(walk, exploration)
+      if (walk.isStuck) player.run.stop()
     },
     { rebuildsProjections: true },
   )
-  validateAllowedData(experiment, whole)
-  countBaseline(experiment, whole)
-  const { value: baseline = [], result } =
-    (isReduced ? await replaySubset(experiment) : first && { ...first, value: whole }) ?? {}
-  // The plans are made for the whole workload, so that removing one step changes no other.
-  const keep = (moves: readonly Move[]): readonly Move[] =>
-    moves
-      .map((move) => ({
-        ...move,
-        steps: move.steps.flatMap(
-          ({ id }) => baseline.find(({ step }) => step.id === id)?.step ?? [],
-        ),
-      }))
-      .filter(({ steps, pace }) => steps.length > (pace === 'concurrent' ? 1 : 0))
-  const races = keep(planRaces(experiment, whole))
-  const stages: Readonly<Record<Stage, () => Promise<void> | void>> = {
-    serial: () => {
-      const [finding] = baseline.flatMap(({ turn }) => checkCompensation(experiment, turn) ?? [])
-      if (finding !== undefined && result !== undefined) experiment.report(finding, result)
+  countBaseline(experiment, visits)
+  Object.assign(experiment.obstacles, describeObstacles(visits))
+  for (const visit of visits)
+    experiment.steps[visit.step.id - 1] = {
+      ...visit.step,
+      needs: visit.needs,
+      outcome: toOutcome(visit),
+    }
+  if (ended !== undefined) reportLeftovers(experiment, visits, ended.result)
+  // A search that goes on after a failure can still attack the steps before it.
+  const attacks = listAttacks(experiment, visits)
+  for (const { name } of attacks) experiment.count('attacks', name, 0)
+  campaign.add(experiment.save(), attacks)
+  return experiment.conclude('serial', [])
+}
+
+async function playWalk(walk: Walk, { round, saved, isExtended }: Exploration): Promise<void> {
+  const { experiment } = walk
+  const { endpoints, recordings, traced } = experiment.catalog
+  await (saved
+    ? playSaved(walk, saved)
+    : playRecording(walk, recordings[round % recordings.length] ?? []))
+  if (!isExtended) return
+  await walk.signUpUsers()
+  // A trace may need data that it does not create, so every other round first generates some.
+  // Its own operations could use that data up, so half of those rounds leave them out.
+  const wanted = endpoints.filter(
+    (each) => round % 4 === 3 || !traced.some(({ endpoint }) => endpoint === each),
+  )
+  if (traced.length === 0 || round % 2 === 1)
+    await new Explorer(walk, wanted).explore({ isThorough: saved === undefined })
+  await playTrace(walk, traced)
+  const last = walk.visits.at(-1)
+  if (last?.turn.backlog === Infinity)
+    experiment.count(
+      'notes',
+      `a workload ended at ${last.step.endpoint.name}, because the system stayed busy`,
+    )
+}
+
+function toOutcome(played: Baseline): NonNullable<Sequence['steps'][number]['outcome']> {
+  return hasEffect(played) ? 'effect' : played.reply.kind
+}
+
+/** Plays a sequence, and carries out its attacks. */
+async function attack(experiment: Experiment, { steps, attacks }: Sequence): Promise<SeedResult> {
+  const { seed, options } = experiment
+  const only = options.onlyStage ?? (options.plan && 'faults')
+  experiment.steps = [...experiment.load(steps)]
+  const baseline: Baseline[] = []
+  const ended = await experiment.run(
+    async (player) => {
+      for (const step of experiment.steps) baseline.push(await player.playStep(step))
+      const isFinished =
+        only === undefined
+          ? attacks.length === 0 || seed % FINAL_CHECKS_EVERY === 0
+          : only === 'serial'
+      if (!isFinished || baseline.some(({ turn }) => checkCompensation(experiment, turn)))
+        player.run.stop()
     },
-    trace: async () => compareMoves(experiment, baseline, keep(planTrace(experiment, whole))),
-    compensations: async () => forceCompensations(experiment, baseline),
-    effects: async () => compareMoves(experiment, baseline, keep(planFaults(experiment, whole))),
-    races: async () => compareMoves(experiment, baseline, races),
-    access: async () => checkAccess(experiment, baseline),
-    faults: async () => injectRandomFaults(experiment, baseline, races),
+    { rebuildsProjections: true },
+  )
+  countBaseline(experiment, baseline)
+  const find = (id: number): readonly Baseline[] => baseline.filter(({ step }) => step.id === id)
+  const missedSteps = experiment.steps
+    .filter(({ id, outcome }) =>
+      find(id).some((each) => toOutcome(each) !== (outcome ?? toOutcome(each))),
+    )
+    .map(({ id }) => id)
+  // An attack on a request that has failed anyway would show nothing.
+  const possible = attacks.filter(
+    (each) =>
+      each.stepIds.every((id) => find(id).length > 0) &&
+      !missedSteps.includes(each.stepIds[0] ?? 0) &&
+      !isAllowed(experiment, each),
+  )
+  const select = (stage: Stage): readonly Attack[] =>
+    possible.filter((each) => each.stage === stage)
+  const toMoves = (stage: Stage): readonly Move[] =>
+    select(stage).map(({ stepIds, ...move }) => ({
+      ...move,
+      steps: stepIds.flatMap(find).map(({ step }) => step),
+      ...(stepIds.length > 1 && { pace: 'concurrent' }),
+    }))
+  const stages: Readonly<Record<Stage, () => Promise<void> | void>> = {
+    serial: () => ended && reportLeftovers(experiment, baseline, ended.result),
+    trace: async () => compareMoves(experiment, baseline, toMoves('trace')),
+    compensations: async () => forceCompensations(experiment, baseline, select('compensations')),
+    effects: async () => compareMoves(experiment, baseline, toMoves('effects')),
+    races: async () => compareMoves(experiment, baseline, toMoves('races')),
+    access: async () => checkAccess(experiment, baseline, select('access')),
+    faults: async () =>
+      injectRandomFaults(experiment, baseline, toMoves('races'), select('faults')),
   }
-  const only =
-    options.onlyStage ??
-    (options.plan && 'faults') ??
-    (catalog.traced.length > 0 ? 'trace' : undefined)
   const { ignored } = experiment
   let last: Stage = 'serial'
   for (const stage of only === undefined ? STAGES : new Set(['serial', only] as const)) {
@@ -89,7 +221,28 @@ async function runGeneratedSeed(experiment: Experiment): Promise<SeedResult> {
     experiment.ignored = new Set(ignored)
     await stages[stage]()
   }
-  return combineRuns(experiment, last)
+  return {
+    ...experiment.conclude(last, [...select(last), ...(last === 'faults' ? select('races') : [])]),
+    missedSteps,
+  }
+}
+
+/** A saved token can be older than the scenario's `allow`. */
+function isAllowed(experiment: Experiment, { stage, stepIds }: Attack): boolean {
+  const option = stage === 'access' ? 'shared' : stage
+  if (option !== 'shared' && option !== 'races' && option !== 'effects') return false
+  return experiment.steps.some(
+    ({ id, endpoint }) => stepIds.includes(id) && experiment.allows(option, endpoint.name),
+  )
+}
+
+function reportLeftovers(
+  experiment: Experiment,
+  baseline: readonly Baseline[],
+  result: SeedResult,
+): void {
+  const [finding] = baseline.flatMap(({ turn }) => checkCompensation(experiment, turn) ?? [])
+  if (finding !== undefined) experiment.report(finding, result)
 }
 
 function validateAllowedData({ options, system }: Experiment, [first]: readonly Baseline[]): void {
@@ -109,6 +262,7 @@ function validateAllowedData({ options, system }: Experiment, [first]: readonly 
 }
 
 function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): void {
+  validateAllowedData(experiment, baseline)
   for (const [index, played] of baseline.entries()) {
     const { step, reply, turn } = played
     if (turn.backlog > (baseline[index - 1]?.turn.backlog ?? 0))
@@ -126,44 +280,22 @@ function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): v
   }
 }
 
-/** Makes a new baseline from the steps that shrinking has kept. */
-async function replaySubset(
-  experiment: Experiment,
-): Promise<{ readonly value: readonly Baseline[]; readonly result: SeedResult } | undefined> {
-  const { onlyClients: kept, simplifiedSteps = [], onlyStage = 'serial' } = experiment.options
-  experiment.steps = experiment.steps
-    .filter(({ id }) => kept?.includes(id) !== false)
-    .map((step) =>
-      simplifiedSteps.includes(step.id) ? { ...step, input: step.simplest ?? step.input } : step,
-    )
-  experiment.failure = undefined
-  return experiment.run(
-    async (player) => {
-      const played: Baseline[] = []
-      for (const step of experiment.steps) played.push(await playStep(player, step))
-      // The final checks are slow, and only the serial stage can have failed them.
-      if (onlyStage !== 'serial' || played.some(({ turn }) => checkCompensation(experiment, turn)))
-        player.run.stop()
-      return played
-    },
-    { rebuildsProjections: true },
-  )
-}
-
 /** Refuses and cancels the steps of workflows in turn. */
 async function forceCompensations(
   experiment: Experiment,
   baseline: readonly Baseline[],
+  attacks: readonly Attack[],
 ): Promise<void> {
   const faults = allowedFaultKinds(experiment.options).filter(
     (kind) => kind === 'workflow-refusal' || kind === 'workflow-cancel',
   )
-  if (faults.length === 0 || !baseline.some(({ turn }) => turn.activity.workflowEvents.length > 0))
-    return
+  if (attacks.length === 0) return
+  for (const { name = '' } of attacks) experiment.count('attacks', name)
   const ended = await experiment.run(
     async (player) => {
       for (const move of planMoves(baseline, [])) {
-        const finding = checkCompensation(experiment, await player.play(move))
+        const completed = baseline.find(({ step }) => move.steps.includes(step))?.turn
+        const finding = checkCompensation(experiment, await player.play(move), { completed })
         if (finding === undefined) continue
         player.run.stop()
         return finding
@@ -180,6 +312,7 @@ async function injectRandomFaults(
   experiment: Experiment,
   baseline: readonly Baseline[],
   races: readonly Move[],
+  attacks: readonly Attack[],
 ): Promise<void> {
   const { always, finally: final, eventually } = experiment.options
   const {
@@ -188,8 +321,9 @@ async function injectRandomFaults(
     faultDuration = DEFAULT_DURATIONS.faultDuration,
   } = experiment.options
   const hasOwnChecks = (plan ?? previousVersion ?? always ?? final ?? eventually) !== undefined
-  if (!hasOwnChecks && experiment.seed % RANDOM_FAULTS_EVERY !== 0) return
   const faults = allowedFaultKinds(experiment.options)
+  if (!hasOwnChecks && attacks.length === 0 && experiment.options.onlyStage !== 'faults') return
+  for (const { name = '' } of attacks) experiment.count('attacks', name)
   const reads = baseline.filter(({ step, reply }) => step.endpoint.isQuery && reply.kind === 'ok')
   const moves = planMoves(baseline, [...races, ...reads.map(({ step }) => ({ steps: [step] }))])
   const start = Math.max(
@@ -204,43 +338,4 @@ async function injectRandomFaults(
     },
     { faults, faultDuration, ...(plan && { plan }), ...(previousVersion && { previousVersion }) },
   )
-}
-
-function combineRuns({ results, failure, exercised, steps }: Experiment, stage: Stage): SeedResult {
-  const main = failure ?? results.at(-1)
-  assert(main !== undefined, 'a seed has at least one run')
-  const sum = (select: (result: SeedResult) => number): number =>
-    results.reduce((total, each) => total + select(each), 0)
-  const hashes = results.map(({ hash }) => hash).join()
-  const requests = steps.map(({ id, endpoint, input, simplest = input, user, signsIn }) => ({
-    id,
-    text: `${endpoint.name} ${formatValue(input)}${user === undefined ? '' : ` as ${user}`}`,
-    needs: [
-      ...listDependencies(input),
-      ...steps
-        .filter((each) => !signsIn && each.signsIn && each.user === user)
-        .map((each) => each.id),
-    ],
-    isSimplest: JSON.stringify(simplest) === JSON.stringify(input),
-  }))
-  return {
-    ...main,
-    hash: [hashes, `${hashes} `]
-      .map((text) => fnv1aString(text).toString(16).padStart(8, '0'))
-      .join(''),
-    simulatedMs: sum(({ simulatedMs }) => simulatedMs),
-    events: sum(({ events }) => events),
-    writes: sum(({ writes }) => writes),
-    faultsFired: failure?.faultsFired ?? [
-      ...new Set(results.flatMap(({ faultsFired }) => faultsFired)),
-    ],
-    engineLimits: mergeLimits(results.flatMap(({ engineLimits }) => engineLimits)),
-    reached: [...new Set(results.flatMap(({ reached }) => reached))],
-    outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
-    workflows: results.flatMap(({ workflows }) => workflows),
-    jobs: results.flatMap(({ jobs }) => jobs),
-    exercised,
-    violations: main.violations.map((each) => ({ ...each, stage })),
-    ...(failure && { requests }),
-  }
 }

@@ -7,7 +7,7 @@
  *   P2. The latencies of a move do not depend on earlier moves, so shrinking can remove those.
  *   P3. Requests are sent only on the simulated network.
  */
-import { isHoldfastError, openDatabase, type System } from 'holdfast/internal'
+import { assert, isHoldfastError, openDatabase, type System } from 'holdfast/internal'
 import {
   type Layouts,
   listChanges,
@@ -19,6 +19,7 @@ import type { RawRequest, WorkloadContext } from '../../cluster/workload.ts'
 import { createConnectionPool } from '../../database/server.ts'
 import { CLIENT } from '../../kernel/process.ts'
 import { Choices } from '../../requests/choices.ts'
+import type { DirectedFault } from '../../requests/directed-fault.ts'
 import { KnownValues } from '../../requests/known-values.ts'
 import type { GenerateOptions } from '../../requests/options.ts'
 import { formatStatus, NO_REPLY, type Reply, toReply } from '../../requests/reply.ts'
@@ -28,7 +29,8 @@ import { formatReference, resolveReferences, type Step } from '../../requests/st
 import { createUsers } from '../../requests/users.ts'
 import type { RunControls } from '../driver.ts'
 import { Activity, type ActivityObserver } from './activity.ts'
-import { type DirectedFault, Disturbance } from './disturbance.ts'
+import { Disturbance } from './disturbance.ts'
+import { type Database, promote } from './promote.ts'
 
 /** Steps that are sent together, after which the system gets time to finish its work. */
 export interface Move {
@@ -38,6 +40,8 @@ export interface Move {
   readonly faults?: readonly DirectedFault[]
   /** True if the client sends a request again that a fault has made fail. */
   readonly isRetried?: boolean
+  /** The attack that it carries out. */
+  readonly name?: string
 }
 
 /** A step as it was sent. */
@@ -61,6 +65,20 @@ export interface Turn {
   readonly endedAtUs: number
 }
 
+/** A step that was sent by itself and without faults. Other runs are compared with it. */
+export interface Baseline extends Sent {
+  readonly turn: Turn
+}
+
+/** True if a step succeeded and changed something. */
+export function hasEffect({ reply, turn }: Baseline): boolean {
+  const { changes, activity } = turn
+  return (
+    reply.kind === 'ok' &&
+    (changes.length > 0 || activity.hasJobs || activity.workflowEvents.length > 0)
+  )
+}
+
 /** What the runs of one seed share. */
 export interface PlayerContext {
   readonly seed: number
@@ -77,6 +95,7 @@ const SETTLE = { pollMs: 40, horizonMs: 5_000, maxMs: 40_000 }
 /** The background work of a program is invisible, so its data must have been unchanged for this long. */
 const PROGRAM_QUIET_MS = 600
 const PERTURBATION_MS = 1_234
+const RATE_LIMIT = { waitsMax: 3, waitMsMax: 60_000 }
 const RETRY = { attemptsMax: 12, delayMs: 700 }
 
 const SKIP_SEQUENCES_SQL = `select nextval(oid) from pg_class
@@ -148,6 +167,8 @@ export class Player {
     const timing =
       pace === 'concurrent' ? new Choices(this.#context.seed, `timing ${id}`) : undefined
     const disturbance = new Disturbance(this.run, id, faults, timing)
+    if (timing !== undefined && new Set(steps.map(({ endpoint }) => endpoint.name)).size === 1)
+      disturbance.align(steps.length)
     if (disturbance.injected.length > 0) await this.#settle(0)
     Object.assign(this.#observer, { activity, disturbance })
     const sent = await this.#sendAll(
@@ -158,15 +179,25 @@ export class Player {
     const backlog = await this.#settle(isRead ? 0 : PROGRAM_QUIET_MS, isComplete)
     // A workflow reports its last change only when the response to the commit has arrived.
     if (activity.workflowEvents.length > 0) await this.#sleep(SETTLE.pollMs)
+    if (steps.some(({ isPromoted }) => isPromoted)) await this.#promote(before)
     disturbance.end()
     this.#observer.disturbance = undefined
     return this.#conclude({ sent, before, activity, faults: disturbance.injected, backlog })
+  }
+
+  /** Plays a single step. */
+  async playStep(step: Step): Promise<Baseline> {
+    const turn = await this.play({ steps: [step] })
+    const [sent] = turn.sent
+    assert(sent !== undefined, 'a move sends each of its steps')
+    return { ...sent, turn }
   }
 
   /** Sends a move under random faults, without waiting for the work that it starts. */
   async rush(move: Move): Promise<void> {
     const before = this.read()
     const sent = await this.#sendAll(move, ({ endpoint }) => endpoint.hasIdempotencyKey)
+    if (move.steps.some(({ isPromoted }) => isPromoted)) await this.#promote(before)
     this.#conclude({
       sent,
       before,
@@ -190,15 +221,25 @@ export class Player {
 
   async #drawRandomNumbers(): Promise<void> {
     const { processes, servers } = this.run.cluster
-    const client = processes.find(({ name }) => name === CLIENT)?.alive
     for (const { alive } of processes) alive?.world.random.float()
     for (const server of servers.values()) if (server.isIdle) server.peek(SKIP_SEQUENCES_SQL)
     // Each statement of a session takes the next of its server's random streams.
-    for (const server of servers.values())
-      if (client !== undefined)
-        await openDatabase(createConnectionPool(server, client), client.world).query(
-          'select random()',
-        )
+    for (const name of servers.keys()) await this.#connect(name)?.query('select random()')
+  }
+
+  async #promote(before: Snapshot): Promise<void> {
+    const after = this.read()
+    for (const change of listChanges(before, after)) {
+      const database = this.#connect(change.table.replace(/\..*/, ''))
+      if (database !== undefined) await promote(database, change, after)
+    }
+  }
+
+  #connect(database: string): Database | undefined {
+    const { processes, servers } = this.run.cluster
+    const client = processes.find(({ name }) => name === CLIENT)?.alive
+    const server = servers.get(database)
+    return client && server && openDatabase(createConnectionPool(server, client), client.world)
   }
 
   async #sendAll(
@@ -241,15 +282,20 @@ export class Player {
     }
   }
 
+  /** A rate limit is not what the request is meant to test, so the client waits for it. */
   async #send({ endpoint }: Step, request: RawRequest): Promise<Reply> {
-    const reply = await this.#world
-      .request(endpoint.service, request)
-      .then(toReply, (error: unknown) => {
-        if (isHoldfastError(error)) return NO_REPLY
-        throw error
-      })
-    this.run.record(endpoint.name, formatStatus(reply))
-    return reply
+    for (let waits = 0; ; waits += 1) {
+      const reply = await this.#world
+        .request(endpoint.service, request)
+        .then(toReply, (error: unknown) => {
+          if (isHoldfastError(error)) return NO_REPLY
+          throw error
+        })
+      this.run.record(endpoint.name, formatStatus(reply))
+      const { retryAfterMs = Infinity } = reply
+      if (retryAfterMs > RATE_LIMIT.waitMsMax || waits === RATE_LIMIT.waitsMax) return reply
+      await this.#sleep(retryAfterMs)
+    }
   }
 
   #conclude(partial: Omit<Turn, 'after' | 'changes' | 'endedAtUs'>): Turn {

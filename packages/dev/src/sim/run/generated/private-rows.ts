@@ -2,24 +2,26 @@
  * What the access check can tell from rows: whether they are public, were harmed or were disclosed.
  */
 import type { JsonObject } from '../../../map/index.ts'
-import { normalize } from '../../checks/data/compare.ts'
+import { formatNormalized } from '../../checks/data/compare.ts'
 import { namesBookkeeping, namesId, toSingular, toWords } from '../../checks/data/names.ts'
 import type { RowChange, Snapshot } from '../../checks/data/snapshot.ts'
 import { fieldOf, listLeaves } from '../../requests/json-leaves.ts'
-import type { Baseline } from './explorer.ts'
+import type { Baseline } from './player.ts'
 
 /** A related row was created by the owner's request, but nothing marks it as private. */
 export type Ownership = 'private' | 'related' | 'unrelated'
+
+/** The name of a table or a column for a code that proves control of an address. */
+const CHALLENGE =
+  /(?:^|_)(?:resets?|recovery|verifications?|verify|confirmation|activation|otps?|magic)(?:_|$)/
+
+/** A shorter value can be in a response by coincidence. */
+const UNIQUE_CHARS_MIN = 4
 
 /** A row and its `database.table`. */
 interface TableRow {
   readonly table: string
   readonly row: JsonObject
-}
-
-/** Returns a text that is equal for values that differ only in IDs and times. */
-export function formatNormalized(value: unknown): string {
-  return JSON.stringify(normalize(value))
 }
 
 /** True for a row with a value such as `visibility: 'public'` or `is_private: false`. */
@@ -43,24 +45,28 @@ export function listParents(snapshot: Snapshot, child: JsonObject): readonly Tab
   })
 }
 
-/** Others may rightly add to a number, as with a like or a payment. */
+/** Others may rightly add to a number, as with a like or a payment, and ask for a new code to be sent to its owner. */
 export function isHarmful(
   { table, before = {}, after }: RowChange,
   ignored: ReadonlySet<string>,
 ): boolean {
-  if (ignored.has(table)) return false
+  if (ignored.has(table) || CHALLENGE.test(toWords(table.replace(/.*\./, '')))) return false
   if (after === undefined) return true
   return Object.entries(before).some(([column, old]) => {
     const now = after[column]
     if (namesBookkeeping(column) || ignored.has(`${table}.${column}`)) return false
+    if (isAccount(before) && CHALLENGE.test(toWords(column))) return false
     if (typeof old === 'number' && typeof now === 'number' && !namesId(column)) return now < old
     return formatNormalized(old) !== formatNormalized(now)
   })
 }
 
-/** Lists the private rows whose values are in a response, and could not have come from an unrelated row. */
+/**
+ * Lists the private rows whose values are in a response, and could not have come from an unrelated row. A value
+ * that the workload has made up counts wherever it is. Other values need a field that is named like their column.
+ */
 export function listDisclosedRows(
-  { input, reply, turn }: Baseline,
+  { step, input, reply, turn }: Baseline,
   classify: (table: string, row: JsonObject) => Ownership,
 ): readonly TableRow[] {
   const asked = new Set(listLeaves(input).map(([, value]) => String(value)))
@@ -75,6 +81,25 @@ export function listDisclosedRows(
   )
   const isElsewhere = (values: readonly unknown[]): boolean =>
     unrelated.some(({ row }) => values.every((value) => Object.values(row).includes(value)))
+  const text = listLeaves(reply.body)
+    .map(([, value]) => String(value))
+    .join('\n')
+  const showsUniqueValue = ({ row, key }: (typeof all)[number]): boolean =>
+    Object.keys(row).some(
+      (column) =>
+        !key.includes(column) &&
+        !namesId(column) &&
+        isConfidential(row, column) &&
+        listLeaves(row[column]).some(
+          ([, value]) =>
+            isMadeUp(value) &&
+            !asked.has(String(value)) &&
+            hasWord(text, String(value)) &&
+            !unrelated.some((other) => hasWord(JSON.stringify(other.row), String(value))),
+        ),
+    )
+  const byValue = candidates.filter(showsUniqueValue)
+  if (byValue.length > 0 || !step.endpoint.isQuery) return byValue
   return candidates.filter(({ row, key }) =>
     objects.some((leaves) => {
       const isAsked = (column: string): boolean => asked.has(String(row[column]))
@@ -88,6 +113,31 @@ export function listDisclosedRows(
       )
     }),
   )
+}
+
+/** Such a value has letters and digits, and is no time. */
+function isMadeUp(value: string | number): boolean {
+  return (
+    typeof value === 'string' &&
+    value.length >= UNIQUE_CHARS_MIN &&
+    /^(?=.*[a-z])(?!\d{4}-\d\d-).*\d/i.test(value)
+  )
+}
+
+function hasWord(text: string, word: string): boolean {
+  return text
+    .split(word)
+    .some(
+      (before, index, parts) =>
+        index < parts.length - 1 &&
+        !/[a-z\d]$/i.test(before) &&
+        !/^[a-z\d]/i.test(parts[index + 1] ?? ''),
+    )
+}
+
+/** True for the row of a user's account. */
+export function isAccount(row: JsonObject): boolean {
+  return Object.keys(row).some((each) => /password/i.test(each))
 }
 
 /** Lists the columns whose value is in a field with a matching name. */
@@ -106,6 +156,5 @@ function listShownColumns(
 
 /** Zero is also what a response has when it finds nothing, and an account's name is usually public. */
 function isConfidential(row: JsonObject, column: string): boolean {
-  const isAccount = Object.keys(row).some((each) => /password/i.test(each))
-  return row[column] !== 0 && (!isAccount || /email|password/i.test(column))
+  return row[column] !== 0 && (!isAccount(row) || /email|password/i.test(column))
 }

@@ -5,7 +5,7 @@
  */
 import { type Difference, listQuantities } from '../../checks/data/compare.ts'
 import { outcomeOf } from '../../requests/reply.ts'
-import type { DirectedFault } from './disturbance.ts'
+import type { DirectedFault } from '../../requests/directed-fault.ts'
 import type { Move, Sent, Turn } from './player.ts'
 import { isIdempotent } from '../../requests/step.ts'
 import { namesIssuedValue } from '../../checks/data/names.ts'

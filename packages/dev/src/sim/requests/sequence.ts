@@ -1,0 +1,77 @@
+/**
+ * Requests and the attacks on them, in a form that can be saved, or sent to another process.
+ */
+import { HoldfastError } from 'holdfast/internal'
+import type { Stage } from '../checks/violation.ts'
+import { compress, decompress } from '../node/compress.ts'
+import type { DirectedFault } from './directed-fault.ts'
+import type { Reply } from './reply.ts'
+import type { Step } from './step.ts'
+
+/** A step that names its endpoint. */
+export interface SavedStep extends Omit<Step, 'endpoint'> {
+  /** A key of `Catalog.callable`. */
+  readonly operation: string
+  /** All earlier steps whose values, credentials or rows it depends on, directly or not. */
+  readonly needs?: readonly number[]
+  /** How it ended when it was explored. `'effect'` is a success that changed something. */
+  readonly outcome?: Reply['kind'] | 'effect'
+}
+
+/** One way to disturb one step, or several neighboring ones. */
+export interface Attack {
+  readonly stage: Exclude<Stage, 'serial'>
+  readonly stepIds: readonly number[]
+  readonly faults?: readonly DirectedFault[]
+  /** True if the client sends a request again that a fault has made fail. */
+  readonly isRetried?: boolean
+  /** True if the intruder has data of their own, and replaces one ID at a time with the owner's. */
+  readonly mixesIds?: boolean
+  /** Describes it for people. */
+  readonly name?: string
+}
+
+/** An attack, and what decides its place in the order. */
+export interface PlannedAttack extends Attack {
+  readonly name: string
+  /** Identifies it together with the code that its steps have run. */
+  readonly key: string
+  /** Lower ranks are more likely to find a bug. */
+  readonly rank: number
+}
+
+/** Steps in the order of their IDs. It can be played on the seed data alone. */
+export interface Sequence {
+  readonly steps: readonly SavedStep[]
+  readonly attacks: readonly Attack[]
+}
+
+/** Returns a text that needs no quoting in a shell. */
+export function encodeSequence(sequence: Sequence): string {
+  return compress(JSON.stringify(sequence))
+}
+
+/** Reverses `encodeSequence`. @throws HF_USAGE (effect none) if the text is damaged. */
+export function decodeSequence(text: string): Sequence {
+  try {
+    const { steps, attacks }: Sequence = JSON.parse(decompress(text))
+    return { steps: [...steps], attacks: [...attacks] }
+  } catch (cause) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: 'the requests in this repro token cannot be read',
+      fix: 'Copy the whole token, without line breaks.',
+      cause,
+    })
+  }
+}
+
+/** Returns the steps with these IDs, and all that they need. */
+export function selectSteps(
+  steps: readonly SavedStep[],
+  ids: readonly number[],
+): readonly SavedStep[] {
+  const wanted = new Set(ids)
+  for (const { id, needs = [] } of steps)
+    if (ids.includes(id)) for (const need of needs) wanted.add(need)
+  return steps.filter(({ id }) => wanted.has(id))
+}

@@ -1,0 +1,34 @@
+/** A finding shows the values that differ, however wide their row is. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { command, contract, service, sql, system } from 'holdfast'
+import { simulate } from 'holdfast-dev/sim'
+import { z } from 'zod'
+
+const water = contract('water', {
+  use: command({ input: z.object({ amount: z.literal(2) }), idempotencyKey: 'from-caller' }),
+})
+const database = sql({
+  migrations: new URL('./sim-finding-hides-changed-column/', import.meta.url),
+})
+
+test('a lost update in the last of seven columns shows both of its values', async () => {
+  const own = service(water, database, {
+    handlers: {
+      async use({ tx, input }) {
+        const { rows } = await tx.query<{ liters: number }>('select liters from meters')
+        await tx.query('update meters set liters = $1', [Number(rows[0]?.liters) + input.amount])
+      },
+    },
+  })
+
+  const { violations } = await simulate(system('utility', { services: [own] }), {
+    seeds: 1,
+    faults: [],
+  })
+
+  assert.match(
+    violations[0]?.evidence?.join('\n') ?? '',
+    /^- .*"liters":4,…}\n\+ .*"liters":2,…}$/m,
+  )
+})
