@@ -64,16 +64,19 @@ test('jobs that return within the grace period, or just after it, complete', asy
 
 test('a shutdown waits for a commit that is being retried', async () => {
   const { send } = declare()
-  const script = async (rig: SimulatedJobs): Promise<void> => {
-    await rig.enqueue([2_000])
-    await sleep(1_000)
-    await Promise.all([
-      rig.cluster.stop(0),
-      withTableLock(rig.cluster.db, 'log', () => sleep(15_000)),
-    ])
-    assert.deepEqual(await rig.lines(), ['2000'])
-  }
-  await simulateJobs(send, script, { environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' } })
+  await simulateJobs(
+    send,
+    async (rig) => {
+      await rig.enqueue([2_000])
+      await sleep(1_000)
+      await Promise.all([
+        rig.cluster.stop(0),
+        withTableLock(rig.cluster.db, 'log', () => sleep(15_000)),
+      ])
+      assert.deepEqual(await rig.lines(), ['2000'])
+    },
+    { environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' } },
+  )
 })
 
 test('a function that stops early at the end of the grace period is logged, and runs again', async () => {
