@@ -209,7 +209,8 @@ export class Scheduler {
     while (!options.isDone()) {
       const next = this.#queue.peek()
       if (next === undefined || next.atUs > options.untilUs) {
-        this.#nowUs = options.untilUs
+        // An event can have skipped beyond the limit.
+        this.#nowUs = Math.max(this.#nowUs, options.untilUs)
         return
       }
       this.#queue.pop()

@@ -43,7 +43,7 @@ interface Entry {
 
 /** Starting the services is a large part of a run, so a seed carries out several attacks. */
 const BATCH = { steps: 40, attacks: 24 }
-const WALKS_MAX = 8
+const WALKS_MAX = 16
 /** An attack that needs this many more steps is worth one rank less. */
 const STEPS_PER_RANK = 200
 const LAST = Number.MAX_SAFE_INTEGER

@@ -22,6 +22,8 @@ export interface RunControls {
   readonly databases: ReadonlyMap<string, CheckedDatabase>
   /** Returns `undefined` while a transaction is open. */
   findUnfinishedWork(): UnfinishedWork | undefined
+  /** Skips ahead if the system has only waited for a distant timer since the last calls. */
+  skipIdleTime(): void
   /** Counts the outcome of a request. */
   record(operation: string, outcome: string): void
   /** Starts the seed's random faults. */

@@ -555,6 +555,9 @@ export class Run {
       databases: this.#databases,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
       record: (operation, outcome) => this.#recorder.record(operation, outcome),
+      skipIdleTime: () => {
+        if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow()
+      },
       startFaults: () => {
         // The setup has outlasted `faultDuration`, so nothing would stop the faults.
         if (this.#isRecovering) return

@@ -12,6 +12,8 @@ import { wrapNativeFunction } from '../patch/deterministic-io.ts'
 const PACKAGE_NAME = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//
 const SUPPORTED = /^(?:bcrypt|argon2|@node-rs\/(?:bcrypt|argon2)(?:-.*)?)$/
 const SALT_BYTES = 16
+/** The usual costs would take half of a search. A hash names its cost, so given hashes still verify. */
+const BCRYPT_COST = 4
 
 type Callable = (...args: readonly unknown[]) => unknown
 
@@ -27,6 +29,7 @@ export function loadAddon(path: string): unknown {
   const entries = Object.entries(addon).map(([key, value]: [string, unknown]) => {
     if (typeof value !== 'function') return [key, value]
     const wrapped = wrapNativeFunction(`${name} ${key}`, value as Callable)
+    if (key.startsWith('gen_salt')) return [key, withLowCost(wrapped)]
     const needsSalt = name.startsWith('@node-rs/') && key.startsWith('hash')
     return [key, needsSalt ? withSeededSalt(name, wrapped) : wrapped]
   })
@@ -37,7 +40,11 @@ export function loadAddon(path: string): unknown {
 function withSeededSalt(name: string, hash: Callable): Callable {
   return name.includes('argon2')
     ? (password, options, ...rest) => hash(password, { salt: salt(), ...Object(options) }, ...rest)
-    : (password, cost, given, ...rest) => hash(password, cost, given ?? salt(), ...rest)
+    : (password, _cost, given, ...rest) => hash(password, BCRYPT_COST, given ?? salt(), ...rest)
+}
+
+function withLowCost(generateSalt: Callable): Callable {
+  return (version, _cost, ...rest) => generateSalt(version, BCRYPT_COST, ...rest)
 }
 
 function salt(): Buffer {

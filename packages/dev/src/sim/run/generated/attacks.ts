@@ -154,6 +154,7 @@ function planRaces(
 
 function canRace([first, ...others]: readonly Visit[], all: readonly Visit[]): boolean {
   if (first === undefined || first.step.endpoint.isOrdered) return false
+  if ([first, ...others].some(({ step }) => step.waits)) return false
   const values = new Set<unknown>(
     listLeaves(first.input).flatMap(([path, value]) => (namesId(fieldOf(path)) ? value : [])),
   )
@@ -219,7 +220,7 @@ function planFaults(
       visits: [visit],
       faults: [fault],
       isRetried,
-      name: `${name} when ${describeFault(fault)}`,
+      name: `${step.waits ? 'the delayed work of ' : ''}${name} when ${describeFault(fault)}`,
       // A process forgets something, and a clock goes back, only after an earlier request.
       rank: rankFault(fault) - Number('service' in fault && isRepeat),
     }))
@@ -239,7 +240,9 @@ function planCompensations({ options }: Experiment, visit: Visit): readonly Cand
     )
   )
     return []
-  const steps = new Set(visit.turn.activity.workflowEvents.map(({ step }) => step))
+  const steps = new Set(
+    visit.step.waits ? [] : visit.turn.activity.workflowEvents.map(({ step }) => step),
+  )
   return Array.from(steps, (_, turn) => ({
     stage: 'compensations',
     visits: [visit],

@@ -74,10 +74,11 @@ export async function compareMoves(
   while (remaining.length > 0) {
     const all = planMoves(baseline, remaining)
     const moves = all.slice(0, all.findLastIndex((move) => remaining.includes(move)) + 1)
+    const ignored = experiment.ignored.size
     const played = await new Comparison(experiment, baseline).check(moves)
     const left = remaining.filter((move) => moves.indexOf(move) >= played)
-    // An undisturbed move has differed, as it would in every further round.
-    if (left.length === remaining.length) return
+    // An undisturbed move has differed, and would in every further round. The summary lists these attacks as not tried.
+    if (left.length === remaining.length && experiment.ignored.size === ignored) return
     remaining = left
   }
 }
@@ -131,6 +132,8 @@ class Comparison {
     if (finding === undefined && isTainted && experiment.catalog.traced.length === 0)
       return this.#prefix.length
     if (finding !== undefined) experiment.report(finding, ended.result)
+    else if ([...this.#prefix, move].every(isUndisturbed))
+      this.#ignoreNoise(this.#findBaseline(turn)[0] ?? turn, turn)
     else if (isJudged(turn, this.#findBaseline(turn)))
       await this.#judge(move, { value: turn, result: ended.result })
     return this.#prefix.length + 1
@@ -234,7 +237,6 @@ class Comparison {
 
   /** Repeats the closest order with other times and random numbers, and ignores what then differs. */
   async #isNoise(actual: Observed, orders: ReadonlyMap<Move, Observed>): Promise<boolean> {
-    const experiment = this.#experiment
     const [move, closest] = this.#findClosest(actual, orders)
     const controls = mayBeRandom(actual.value, this.#compare(actual, closest)) ? CONTROLS_MAX : 1
     for (let draws = 1; draws <= controls; draws += 1) {
@@ -243,14 +245,19 @@ class Comparison {
         return player.play(move)
       })
       if (control === undefined) return true
-      for (const { table } of this.#compare(control, closest))
-        experiment.count('uncompared', `${table}  has values that differ between two correct runs`)
-      for (const name of findNoise(closest.value.after, control.value.after))
-        experiment.ignored.add(name)
+      this.#ignoreNoise(closest.value, control.value)
       if ([control, ...orders.values()].some((serial) => this.#explains(actual, serial)))
         return true
     }
     return false
+  }
+
+  /** What differs between two correct runs, such as a random order number, says nothing. */
+  #ignoreNoise(one: Turn, other: Turn): void {
+    const experiment = this.#experiment
+    for (const { table } of compareData(one.after, other.after, experiment.ignored))
+      experiment.count('uncompared', `${table}  has values that differ between two correct runs`)
+    for (const name of findNoise(one.after, other.after)) experiment.ignored.add(name)
   }
 
   #findClosest(actual: Observed, orders: ReadonlyMap<Move, Observed>): readonly [Move, Observed] {
@@ -258,6 +265,10 @@ class Comparison {
       this.#compare(actual, serial).flatMap((each) => [...each.actual, ...each.expected]).length
     return [...orders].reduce((best, each) => (distance(each) < distance(best) ? each : best))
   }
+}
+
+function isUndisturbed({ pace, faults = [] }: Move): boolean {
+  return pace === undefined && faults.length === 0
 }
 
 /** True if only the values in new rows differ, as when one of a few colors is chosen at random. */

@@ -113,9 +113,9 @@ export class Experiment implements PlayerContext {
     const exercised = { ...this.#counter.outcomes, errors, obstacles }
     if (failure === undefined) return { ...result, exercised }
     const sequence = encodeSequence({ steps: this.save(), attacks })
-    const requests = this.steps.map(({ id, endpoint, input, user, isPromoted }) => ({
-      id,
-      text: `${endpoint.name} ${formatValue(input)}${user === undefined ? '' : ` as ${user}`}${isPromoted ? ', whose role is then set in the database' : ''}`,
+    const requests = this.steps.map((step) => ({
+      id: step.id,
+      text: `${formatStep(step, step.input)}${step.isPromoted ? ', whose role is then set in the database' : ''}`,
     }))
     const violations = result.violations.map((each) => ({ ...each, stage, sequence }))
     return { ...result, exercised, requests, violations }
@@ -150,7 +150,7 @@ export class Experiment implements PlayerContext {
     const result = await this.#runOnce({
       ...options,
       faults: [],
-      faultDuration: '24h',
+      faultDuration: '366d',
       connectionsMax: CONNECTIONS,
       allow: { ...allow, errors: [...(allow?.errors ?? []), ...errors] },
       ...overrides,
@@ -221,11 +221,16 @@ export class Experiment implements PlayerContext {
   }
 }
 
+function formatStep({ endpoint, user, waits }: Step, input: unknown): string {
+  if (waits) return `time passes until the delayed work of ${endpoint.name} is due`
+  return `${endpoint.name} ${formatValue(input)}${user === undefined ? '' : ` as ${user}`}`
+}
+
 /** Formats a request and its reply as an indented line. */
 export function formatSent({ step, input, reply, attempts }: Sent): string {
-  const user = step.user === undefined ? '' : ` as ${step.user}`
+  if (step.waits) return `  ${formatStep(step, input)}`
   const repeats = attempts > 1 ? `, sent ${attempts} times` : ''
   const body =
     findErrorName(reply) === undefined ? formatValue(reply.body ?? reply.location?.['error']) : ''
-  return `  ${step.endpoint.name} ${formatValue(input)}${user}${repeats} → ${formatStatus(reply)} ${body}`.trimEnd()
+  return `  ${formatStep(step, input)}${repeats} → ${formatStatus(reply)} ${body}`.trimEnd()
 }

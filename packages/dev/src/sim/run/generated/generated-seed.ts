@@ -14,6 +14,7 @@ import {
   type Attack,
   decodeSequence,
   encodeSequence,
+  selectSteps,
   type Sequence,
 } from '../../requests/sequence.ts'
 import { Campaign, type Exploration } from '../campaign.ts'
@@ -30,7 +31,7 @@ import { Experiment, formatSent, type RunOnce } from './experiment.ts'
 import { Explorer } from './explorer.ts'
 import { describeObstacles } from './obstacles.ts'
 import { type Baseline, hasEffect, type Move } from './player.ts'
-import { playRecording, playSaved, playTrace } from './scripts.ts'
+import { playDelayedWork, playRecording, playSaved, playTrace } from './scripts.ts'
 import { type Visit, Walk } from './walk.ts'
 
 /** The final checks are slow, and the walk has passed them, so only every nth baseline has them. */
@@ -58,7 +59,7 @@ export function prepareGeneratedSeeds(
     if (options.sequence !== undefined) return attack(create(), decodeSequence(options.sequence))
     const results: SeedResult[] = []
     for (const exploration of campaign.takeExplorations())
-      results.push(await explore(create(), exploration, campaign))
+      results.push(...(await exploreWithDelays(create, exploration, campaign)))
     const hasFailed = results.some(
       ({ violations, unconfirmed }) => violations.length + unconfirmed.length > 0,
     )
@@ -103,17 +104,50 @@ async function readServedDocuments(
   return violations.length === 0 ? undefined : { ...result, violations }
 }
 
-async function explore(
-  experiment: Experiment,
+/** Delayed work is awaited in runs of its own, because the credentials and rows of a long walk would expire. */
+async function exploreWithDelays(
+  create: () => Experiment,
   exploration: Exploration,
   campaign: Campaign,
+): Promise<readonly SeedResult[]> {
+  const main = create()
+  let delaying: readonly Visit[] = []
+  const results = [
+    await explore(main, campaign, async (walk) => {
+      await playWalk(walk, exploration)
+      if (exploration.isExtended && main.catalog.traced.length === 0) delaying = listDelaying(walk)
+    }),
+  ]
+  for (const { step } of delaying) {
+    if (results.some(({ violations }) => violations.length > 0)) break
+    const saved = selectSteps(main.save(), [step.id])
+    results.push(await explore(create(), campaign, async (walk) => playDelayedWork(walk, saved)))
+  }
+  return results
+}
+
+/** Returns the first step of each operation that has left delayed work. */
+function listDelaying({ visits }: Walk): readonly Visit[] {
+  const all = visits.filter(
+    ({ turn: { backlog } }, index) =>
+      backlog < Infinity && backlog > (visits[index - 1]?.turn.backlog ?? 0),
+  )
+  return [...Map.groupBy(all, ({ step }) => step.endpoint).values()].flatMap(
+    ([first]) => first ?? [],
+  )
+}
+
+async function explore(
+  experiment: Experiment,
+  campaign: Campaign,
+  script: (walk: Walk) => Promise<void>,
 ): Promise<SeedResult> {
   let visits: readonly Visit[] = []
   const ended = await experiment.run(
     async (player) => {
       const walk = new Walk(experiment, player)
       visits = walk.visits
-      await playWalk(walk, exploration)
+      await script(walk)
       if (walk.isStuck) player.run.stop()
     },
     { rebuildsProjections: true },
@@ -263,13 +297,8 @@ function validateAllowedData({ options, system }: Experiment, [first]: readonly 
 
 function countBaseline(experiment: Experiment, baseline: readonly Baseline[]): void {
   validateAllowedData(experiment, baseline)
-  for (const [index, played] of baseline.entries()) {
+  for (const played of baseline) {
     const { step, reply, turn } = played
-    if (turn.backlog > (baseline[index - 1]?.turn.backlog ?? 0))
-      experiment.count(
-        'uncompared',
-        `${step.endpoint.name}  leaves delayed work, whose effects need an invariant`,
-      )
     experiment.count('operations', step.endpoint.name, Number(reply.kind === 'ok'))
     for (const each of turn.activity.reached)
       if (each.startsWith('sql ')) experiment.count('statements', each.slice(4))

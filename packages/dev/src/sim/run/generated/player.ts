@@ -96,6 +96,8 @@ const SETTLE = { pollMs: 40, horizonMs: 5_000, maxMs: 40_000 }
 const PROGRAM_QUIET_MS = 600
 const PERTURBATION_MS = 1_234
 const RATE_LIMIT = { waitsMax: 3, waitMsMax: 60_000 }
+/** A workload must end within 366 days. */
+const DELAYED_WORK = { pollMs: 1_000, pollsMax: 300, dueUsMax: 365.5 * 86_400e6 }
 const RETRY = { attemptsMax: 12, delayMs: 700 }
 
 const SKIP_SEQUENCES_SQL = `select nextval(oid) from pg_class
@@ -195,6 +197,7 @@ export class Player {
 
   /** Sends a move under random faults, without waiting for the work that it starts. */
   async rush(move: Move): Promise<void> {
+    if (move.steps.some(({ waits }) => waits)) return
     const before = this.read()
     const sent = await this.#sendAll(move, ({ endpoint }) => endpoint.hasIdempotencyKey)
     if (move.steps.some(({ isPromoted }) => isPromoted)) await this.#promote(before)
@@ -259,6 +262,8 @@ export class Player {
 
   #prepare(step: Step, mayRetry: (step: Step) => boolean): () => Promise<Sent> {
     const { id, endpoint, user, signsIn = false } = step
+    if (step.waits)
+      return async () => ({ step, input: undefined, reply: await this.#awaitTimer(), attempts: 1 })
     if (user !== undefined && !this.sessions.has(user)) this.sessions.set(user, new Session())
     const session = this.sessions.get(user ?? '')
     const input = resolveReferences(
@@ -296,6 +301,22 @@ export class Player {
       if (retryAfterMs > RATE_LIMIT.waitMsMax || waits === RATE_LIMIT.waitsMax) return reply
       await this.#sleep(retryAfterMs)
     }
+  }
+
+  /** Lets time pass until the next timer that is stored in a database is due. */
+  async #awaitTimer(): Promise<Reply> {
+    const { scheduler, timers } = this.run
+    let dueUs: number | undefined
+    for (let polls = 0; polls < DELAYED_WORK.pollsMax; polls += 1) {
+      if (this.run.findUnfinishedWork() !== undefined)
+        dueUs ??= timers.list().find(({ isRecurring }) => !isRecurring)?.atUs ?? Infinity
+      if ((dueUs ?? 0) > DELAYED_WORK.dueUsMax) break
+      if (scheduler.nowUs >= (dueUs ?? Infinity))
+        return { kind: 'ok', status: 200, body: undefined }
+      this.run.skipIdleTime()
+      await this.#sleep(DELAYED_WORK.pollMs)
+    }
+    return { ...NO_REPLY, kind: 'refused' }
   }
 
   #conclude(partial: Omit<Turn, 'after' | 'changes' | 'endedAtUs'>): Turn {

@@ -117,6 +117,12 @@ export class Recovery {
     return skip.lastUs
   }
 
+  /** Skips idle time outside of a phase, if that is possible. */
+  skipNow(): void {
+    if (this.#context.options.skipIdleTime !== false) this.#skip = this.#idleTime.plan()
+    this.skipIfIdle(Infinity)
+  }
+
   /** Describes the timers that have not fired, and why. Call it while no transaction is open. */
   describeTimers(): readonly string[] {
     const timers = this.#listOneShot().filter(({ isEndless }) => !isEndless)
