@@ -27,6 +27,8 @@ export type DirectedFault =
         | 'delay'
         | 'crash'
       readonly call: Call
+      /** True if the callee goes on refusing the caller's connections for minutes. */
+      readonly isOutage?: boolean
     }
   | { readonly kind: 'crash'; readonly commit: Commit }
   | { readonly kind: 'clock-jump' | 'crash'; readonly service: string }

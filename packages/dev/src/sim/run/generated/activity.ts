@@ -211,7 +211,11 @@ export class ActivityObserver implements RunObserver {
           ([, name = '']) => `${database}.${name.replaceAll('"', '').replace(/^public\./, '')}`,
         )
         if (isRecurring(session.context?.operation)) {
-          for (const name of narrowToColumns(tables, text)) this.timed.add(name)
+          // What expires during an outage must not stay undone if the workflow then succeeds.
+          const isExpiry =
+            this.disturbance?.outageLeftMs !== undefined &&
+            tables.every((each) => activity.workflowWrites.has(each))
+          for (const name of isExpiry ? [] : narrowToColumns(tables, text)) this.timed.add(name)
           return
         }
         // Some SQL clients write values into the text.

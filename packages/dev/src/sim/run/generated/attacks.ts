@@ -122,7 +122,7 @@ function planRaces(
   all: readonly Visit[],
 ): readonly Candidate[] {
   const writes = last.needs.flatMap((id) => all[id - 1] ?? []).filter(hasEffect)
-  const mayRefuse = allowedFaultKinds(experiment.options).includes('connection-refused')
+  const kinds = allowedFaultKinds(experiment.options)
   return [2, RACE_SIZE_MAX].flatMap((size) => {
     const visits = [...writes.slice(1 - size), last]
     const names = visits.map(({ step }) => step.endpoint.name)
@@ -135,11 +135,18 @@ function planRaces(
       name: names.join(' with '),
       rank: rankRace(visits),
     }
-    // An event that has to be sent again can be overtaken by one with another ordering key.
-    const events = mayRefuse && size === 2 && hasEffect(last) ? visits[0]?.turn.activity.calls : []
-    const faults = (events ?? []).flatMap((call) =>
-      call.kind === 'event' ? { kind: 'connection-refused' as const, call } : [],
-    )
+    const calls = size === 2 && hasEffect(last) ? (visits[0]?.turn.activity.calls ?? []) : []
+    const faults = [
+      // An event that has to be sent again can be overtaken by one with another ordering key.
+      ...calls
+        .filter(({ kind }) => kind === 'event')
+        .map((call) => ({ kind: 'connection-refused' as const, call })),
+      // A lease or a check that an earlier call has obtained can be outdated when a later call arrives.
+      ...calls
+        .filter(({ caller, kind }) => caller !== CLIENT && kind === 'command')
+        .slice(1, visits[0]?.turn.activity.workflowEvents.length === 0 ? undefined : 0)
+        .map((call) => ({ kind: 'delay' as const, call })),
+    ].filter(({ kind }) => kinds.includes(kind))
     return [
       race,
       ...faults.map((fault) => ({
@@ -169,9 +176,10 @@ function canRace([first, ...others]: readonly Visit[], all: readonly Visit[]): b
       )
     )
       return false
-    if (step.endpoint.isQuery || step.endpoint.service !== first.step.endpoint.service) return false
+    if (step.endpoint.isQuery) return false
     const isShared = ({ table }: { readonly table: string }): boolean =>
       first.turn.changes.some((each) => each.table === table)
+    if (step.endpoint.service !== first.step.endpoint.service) return turn.changes.some(isShared)
     if (turn.changes.length > 0)
       return turn.changes.some(isShared) || listLeaves(input).some(([, value]) => values.has(value))
     // It may have been refused because of the first request, if it writes the same table when it succeeds.
@@ -213,7 +221,15 @@ function planFaults(
   // A contract can declare a key, and HTTP defines PUT and DELETE as idempotent.
   const couldBeSafe = isDeclared || /^(?:PUT|DELETE) /.test(route)
   const isRetried = isIdempotent(step) || (couldBeSafe && listCostlyTables(turn).length > 0)
-  return listFaults(turn.activity.calls, turn.activity.commits)
+  const { calls, accepted, commits } = turn.activity
+  const outages = accepted
+    .filter(({ isExternal, workflowStep }) => isExternal && workflowStep !== undefined)
+    .map(({ workflowStep: _step, ...call }) => ({
+      kind: 'connection-refused' as const,
+      call,
+      isOutage: true,
+    }))
+  return [...listFaults(calls, commits), ...outages]
     .filter(({ kind }) => kinds.includes(kind) && (isRetried || kind !== 'response-loss'))
     .map((fault) => ({
       stage: 'effects',

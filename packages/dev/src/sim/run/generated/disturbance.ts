@@ -13,6 +13,10 @@ import type { RunControls } from '../driver.ts'
 /** A partition outlasts the usual deadlines, so that the caller's code sees an unknown outcome. */
 const PARTITION_MS = 6_000
 const DELAY_MS = 2_500
+/** In a race, a delayed call stays within the usual deadlines, and the other request overtakes it. */
+const OVERTAKING = { delayMs: 1_500, afterMs: 1_000 }
+/** It outlasts a reservation of a minute. */
+const OUTAGE_MS = 120_000
 const DOWN_MS = 200
 const JUMP_MS = 3_000
 /** The longest delay of a write or a message in a race. It exceeds the latency of a few statements. */
@@ -51,12 +55,13 @@ export function describeFault(fault: DirectedFault): string {
       : `the clock of ${fault.service} jumps back`
   if ('commit' in fault)
     return `${fault.commit.service} crashes after it commits \`${fault.commit.write}\``
-  const { caller, operation } = fault.call
+  const { caller, callee, operation } = fault.call
+  if (fault.isOutage) return `${callee} is down for ${OUTAGE_MS / 1_000} s before ${operation}`
   return {
     'response-loss': `a response of ${operation} to ${caller} is lost`,
     'one-way-partition': `the responses of ${operation} to ${caller} are lost for ${PARTITION_MS / 1_000} s`,
     'connection-refused': `a request from ${caller} to ${operation} cannot connect`,
-    delay: `a request from ${caller} to ${operation} takes ${DELAY_MS / 1_000} s`,
+    delay: `a request from ${caller} to ${operation} is slow`,
     crash: `${caller} crashes after it calls ${operation}`,
   }[fault.kind]
 }
@@ -81,6 +86,7 @@ export class Disturbance {
   readonly #alignedWriters = new Set<unknown>()
   #aligned = 0
   #partition: { readonly operation: string; readonly untilUs: number } | undefined
+  #outage: { readonly callee: string; readonly untilUs: number } | undefined
 
   /** With `timing`, writes and messages are delayed at random, which widens the windows of races. */
   constructor(
@@ -98,6 +104,16 @@ export class Disturbance {
     this.#jumpMs = Math.min(JUMP_MS, Math.floor(run.scheduler.nowUs / 1_000))
     for (const process of this.#listAffected('clock-jump')) process.jump(-this.#jumpMs)
     for (const process of this.#listAffected('crash')) restart(process)
+  }
+
+  /** The time until the outage ends, or `undefined` if none has begun. */
+  get outageLeftMs(): number | undefined {
+    return this.#outage && (this.#outage.untilUs - this.#run.scheduler.nowUs) / 1_000
+  }
+
+  /** The time by which the later requests of a race follow the first. */
+  get headStartMs(): number {
+    return this.#pending.some(({ kind }) => kind === 'delay') ? OVERTAKING.afterMs : 0
   }
 
   /** Corrects the clocks again. */
@@ -133,15 +149,17 @@ export class Disturbance {
 
   /** Returns what happens to a call. */
   intercept(
-    { caller, operation, kind: callKind }: Call,
+    { caller, callee, operation, kind: callKind }: Call,
     sender: Incarnation,
   ): Partial<Interception> {
     const { scheduler } = this.#run
-    const { kind } =
-      this.#take(
-        (fault) =>
-          'call' in fault && fault.call.caller === caller && fault.call.operation === operation,
-      ) ?? {}
+    const fault = this.#take(
+      (each) => 'call' in each && each.call.caller === caller && each.call.operation === operation,
+    )
+    if (fault !== undefined && 'isOutage' in fault)
+      this.#outage = { callee, untilUs: scheduler.nowUs + OUTAGE_MS * 1_000 }
+    const isDown = this.#outage?.callee === callee && scheduler.nowUs < this.#outage.untilUs
+    const kind = isDown ? 'connection-refused' : fault?.kind
     if (kind === 'one-way-partition')
       this.#partition = { operation, untilUs: scheduler.nowUs + PARTITION_MS * 1_000 }
     const isCut =
@@ -156,7 +174,8 @@ export class Disturbance {
       return { onResponse }
     }
     const isRacing = caller !== CLIENT && callKind !== 'query'
-    const afterUs = kind === 'delay' ? DELAY_MS * 1_000 : isRacing ? this.chooseDelayUs() : 0
+    const delayMs = this.#timing === undefined ? DELAY_MS : OVERTAKING.delayMs
+    const afterUs = kind === 'delay' ? delayMs * 1_000 : isRacing ? this.chooseDelayUs() : 0
     if (afterUs === 0) return {}
     return {
       onSend: ({ hold }) =>

@@ -32,6 +32,7 @@ import { Explorer } from './explorer.ts'
 import { describeObstacles } from './obstacles.ts'
 import { type Baseline, hasEffect, type Move } from './player.ts'
 import { playDelayedWork, playRecording, playSaved, playTrace } from './scripts.ts'
+import { checkShares } from './shares.ts'
 import { type Visit, Walk } from './walk.ts'
 
 /** The final checks are slow, and the walk has passed them, so only every nth baseline has them. */
@@ -275,7 +276,9 @@ function reportLeftovers(
   baseline: readonly Baseline[],
   result: SeedResult,
 ): void {
-  const [finding] = baseline.flatMap(({ turn }) => checkCompensation(experiment, turn) ?? [])
+  const [finding] = baseline.flatMap(
+    ({ turn }) => checkCompensation(experiment, turn) ?? checkShares(experiment, turn) ?? [],
+  )
   if (finding !== undefined) experiment.report(finding, result)
 }
 

@@ -169,7 +169,11 @@ export class Player {
     const timing =
       pace === 'concurrent' ? new Choices(this.#context.seed, `timing ${id}`) : undefined
     const disturbance = new Disturbance(this.run, id, faults, timing)
-    if (timing !== undefined && new Set(steps.map(({ endpoint }) => endpoint.name)).size === 1)
+    if (
+      timing !== undefined &&
+      disturbance.headStartMs === 0 &&
+      new Set(steps.map(({ endpoint }) => endpoint.name)).size === 1
+    )
       disturbance.align(steps.length)
     if (disturbance.injected.length > 0) await this.#settle(0)
     Object.assign(this.#observer, { activity, disturbance })
@@ -178,7 +182,11 @@ export class Player {
       () => move.isRetried === true && disturbance.injected.length > 0,
     )
     const isRead = steps.every(({ endpoint }) => endpoint.isQuery) && activity.commits.length === 0
-    const backlog = await this.#settle(isRead ? 0 : PROGRAM_QUIET_MS, isComplete)
+    let backlog = await this.#settle(isRead ? 0 : PROGRAM_QUIET_MS, isComplete)
+    if (disturbance.outageLeftMs !== undefined) {
+      await this.#sleep(disturbance.outageLeftMs)
+      backlog = await this.#settle()
+    }
     // A workflow reports its last change only when the response to the commit has arrived.
     if (activity.workflowEvents.length > 0) await this.#sleep(SETTLE.pollMs)
     if (steps.some(({ isPromoted }) => isPromoted)) await this.#promote(before)
@@ -251,7 +259,14 @@ export class Player {
   ): Promise<readonly Sent[]> {
     // All requests are encoded first, so that they have the same cookies in every order.
     const sends = steps.map((step) => this.#prepare(step, mayRetry))
-    if (pace === 'concurrent') return Promise.all(sends.map(async (send) => send()))
+    const headStartMs = this.#observer.disturbance?.headStartMs ?? 0
+    if (pace === 'concurrent')
+      return Promise.all(
+        sends.map(async (send, index) => {
+          if (index > 0 && headStartMs > 0) await this.#sleep(headStartMs)
+          return send()
+        }),
+      )
     const sent: Sent[] = []
     for (const send of sends) {
       if (sent.length > 0 && pace === undefined) await this.#settle()

@@ -18,11 +18,11 @@ export function isJudged(
 ): boolean {
   const { compensations } = activity
   if (backlog === Infinity) return false
+  const usual = baseline.flatMap((turn) => turn.sent).map(({ reply }) => outcomeOf(reply))
+  const isAccepted = ({ reply }: Sent): boolean =>
+    reply.kind === 'ok' && usual.includes(outcomeOf(reply))
   // Workflows are not isolated: one that is compensated later can make another fail.
-  if (sent.length > 1)
-    return (
-      compensations <= 1 && (faults.length === 0 || sent.every(({ reply }) => reply.kind === 'ok'))
-    )
+  if (sent.length > 1) return compensations <= 1 && (faults.length === 0 || sent.every(isAccepted))
   // A workflow may give up under faults, and nothing is promised about a request that was not acknowledged.
   const hasGivenUp = baseline.some((each) => compensations > each.activity.compensations)
   const isAcknowledged = sent.every(
