@@ -94,7 +94,7 @@ async function findBug(
     explanation: 'silent' as const,
   }
   if (first === undefined) return { name, found: false, cpuSeconds: cpu, seeds, ...notFound }
-  if (generate || !shrink)
+  if (!shrink)
     return {
       name,
       found: true,

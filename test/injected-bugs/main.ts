@@ -10,7 +10,7 @@
  * Exits with 1 if a bug is not found within 60 CPU seconds or needs more than 3 faults, or if a
  * system fails without a bug. It also does if an explanation names an innocent operation, or if fewer than
  * 90% of the explanations name the place of their bug (`places.ts`). With `--no-scenario`, it runs the
- * bugs in applications without shrinking, and exits with 1 if it finds fewer than 70% of them in time.
+ * bugs in applications, and exits with 1 if it finds fewer than 80% of them in time, or explains one wrongly.
  */
 import { execFile } from 'node:child_process'
 import { argv } from 'node:process'
@@ -21,7 +21,7 @@ import { CPU_SECONDS_MAX, FAULTS_MAX, type SearchResult } from './find-bug.ts'
 import { runBaseline } from './baseline.ts'
 
 const RIGHT_SHARE_MIN = 0.9
-const FOUND_SHARE_MIN = 0.7
+const FOUND_SHARE_MIN = 0.8
 
 const FIND_BUG = fileURLToPath(new URL('./find-bug.ts', import.meta.url))
 
@@ -90,10 +90,11 @@ async function searchWithoutScenarios(
   let count = 0
   for (const name of names) {
     const result = await searchForBug(name, database, '--no-scenario')
-    const { cpuSeconds, seeds, check, summary } = result
+    const { cpuSeconds, seeds, check, summary, explanation } = result
+    if (explanation === 'wrong') process.exitCode = 1
     const found = result.found && cpuSeconds <= CPU_SECONDS_MAX
     count += Number(found)
-    const line = `${found ? '✓' : '✗'} ${name}  ${cpuSeconds.toFixed(1)} CPU s, seed ${seeds}  ${[check ?? 'not found', ...summary].join(': ')}`
+    const line = `${found ? '✓' : '✗'} ${name}  ${cpuSeconds.toFixed(1)} CPU s, seed ${seeds}  ${check ?? 'not found'}\n    ${explanation}: ${summary[2] ?? ''}`
     console.log(json === true ? JSON.stringify({ ...result, found }) : line)
   }
   if (json !== true) console.log(`${count} of ${names.length} bugs found without a scenario`)

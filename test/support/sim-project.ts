@@ -61,7 +61,14 @@ export async function project(
   return {
     url: (path) => pathToFileURL(join(folder, path)),
     node,
-    holdfast: async (...args) => node(MAIN, ...args),
-    sim: async (...args) => node('--import', REUSE_WORKER, MAIN, 'sim', '--workers', '1', ...args),
+    holdfast: async (...args) => node(MAIN, ...withEngine(args)),
+    sim: async (...args) =>
+      node('--import', REUSE_WORKER, MAIN, ...withEngine(['sim', '--workers', '1', ...args])),
   }
+}
+
+/** The default engine depends on the machine. */
+function withEngine([command = '', ...rest]: readonly string[]): readonly string[] {
+  const isSearch = command === 'sim' && rest[0] !== 'init' && rest[0] !== 'record'
+  return [command, ...(isSearch ? ['--database', 'pglite'] : []), ...rest]
 }

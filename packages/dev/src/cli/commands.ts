@@ -176,7 +176,7 @@ function addSimCommand(cli: Command): void {
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
     .option(
       '--database <engine>',
-      "pglite, or postgres for a temporary real server (default: the scenario's, or pglite)",
+      'pglite, or postgres for a temporary real server (default: postgres if it is installed)',
     )
     .option(...GENERATE_OPTION)
     .option(...TRACE_OPTION)

@@ -19,6 +19,7 @@ import {
   shrinkSimplest,
   selectSimplestViolation,
   type SimulateOptionsWithEngine,
+  STARTS_WITHOUT_FAULTS,
   summarizeFailure,
   type Violation,
 } from '../../sim/index.ts'
@@ -84,6 +85,8 @@ export interface ReportControl {
   /** Ends the shrinking, after which the whole run is reported. */
   readonly signal: AbortSignal
   readonly progress: Progress
+  /** True if the search has failed in its first seed. */
+  readonly isFirstRun: boolean
   /** Called once, as soon as it is known which violations reproduce. */
   readonly onConfirmed: (confirmation: Confirmation) => void
 }
@@ -106,8 +109,14 @@ const NOT_SHRUNK = {
 export async function buildFailureReport(
   target: SimTarget,
   violations: readonly Violation[],
-  { signal, progress, onConfirmed }: ReportControl,
+  { signal, progress, onConfirmed, isFirstRun }: ReportControl,
 ): Promise<FailureReport | undefined> {
+  const [mistake] = violations.filter(({ check }) => check === STARTS_WITHOUT_FAULTS)
+  // It happens before the first request, so there is nothing to shrink. After another seed, leaked state could be the cause.
+  if (mistake !== undefined && isFirstRun) {
+    onConfirmed({ violations, leak: undefined })
+    return reportUnshrunk(target, mistake, ['Correct the setup in the scenario, and run again.'])
+  }
   const stop = new AbortController()
   const stopped = AbortSignal.any([signal, stop.signal])
   const first = Promise.withResolvers<ShrinkResult | undefined>()
@@ -213,7 +222,7 @@ async function reportUnshrunk(
   reason: readonly string[],
 ): Promise<FailureReport> {
   const { check, detail, faults, evidence = [] } = violation
-  const summary = [`“${check}” failed, and failed again in a fresh process: ${detail}`, ...reason]
+  const summary = [`“${check}” failed in a fresh process: ${detail}`, ...reason]
   const token = unshrunkToken(violation, target)
   await trySave(async () => saveSeed(target, violation, token))
   return {

@@ -17,7 +17,7 @@ test('seeds.txt entries match a scenario by its name, with or without its folder
   try {
     await writeFile(join(folder, 'seeds.txt'), lines.join('\n'))
 
-    assert.deepEqual(await loadRegressionSeeds(folder, 'app'), [7, 9])
+    assert.deepEqual(await loadRegressionSeeds({ folder, system: { name: 'app' } }), [7, 9])
   } finally {
     await rm(folder, { recursive: true })
   }

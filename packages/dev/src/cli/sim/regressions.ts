@@ -52,13 +52,25 @@ export function qualifyName(folder: string, scenario: string): string {
   return join(relative('.', folder), scenario)
 }
 
-/** Returns the distinct seeds of this scenario that failed before, oldest first. */
-export async function loadRegressionSeeds(
-  folder: string,
-  scenario: string,
-): Promise<readonly number[]> {
-  const lines = await readLines(folder, scenario)
-  return [...new Set(lines.map(([, seed]) => Number(seed)))].slice(-SEEDS_MAX)
+/**
+ * Returns the distinct seeds of this scenario that failed before, oldest first. A seed gives another run
+ * on each engine, so one that failed on PGlite stays there.
+ */
+export async function loadRegressionSeeds({
+  folder,
+  system,
+  database,
+}: {
+  readonly folder: string
+  readonly system: { readonly name: string }
+  readonly database?: string | undefined
+}): Promise<readonly (number | string)[]> {
+  const seeds = (await readLines(folder, system.name)).map(([, seed, token]) =>
+    database === 'postgres' && token !== undefined && !/\.pg(?:\.|$)/.test(token)
+      ? `${seed}.pglite`
+      : Number(seed),
+  )
+  return [...new Set(seeds)].slice(-SEEDS_MAX)
 }
 
 /** Returns the tokens of its generated workloads that failed before. Their seeds alone would choose other requests. */

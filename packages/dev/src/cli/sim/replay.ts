@@ -2,7 +2,7 @@
  * Implements `holdfast replay`, which reruns a seed or a repro token and prints every step.
  */
 import { openPgliteMemory } from '../../pglite/index.ts'
-import { onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
+import { chooseEngine, onFatalStall, parseReproToken, simulate } from '../../sim/index.ts'
 import { useCache } from './cache.ts'
 import { printEngineLimits } from './engine-limits.ts'
 import { hashSources } from './source-hash.ts'
@@ -41,7 +41,8 @@ async function runReplay(
   const { system, scenario, folder } = await loadTarget(path, { ...options, previousPath })
   await useCache()
   await warnIfSourcesChanged(parseReproToken(seedOrToken)?.code, folder)
-  const runOptions = { ...scenario, ...parseReplayArgument(seedOrToken), keepTrace: true }
+  const database = scenario.database ?? chooseEngine()
+  const runOptions = { ...scenario, database, ...parseReplayArgument(seedOrToken), keepTrace: true }
   const result = await simulate(system, { ...runOptions, postgres: openPgliteMemory })
   if (result.unconfirmed.length > 0) process.exitCode = 3
   if (result.violations.length > 0) process.exitCode = 1

@@ -26,10 +26,12 @@ export function printSummary(
   {
     extraSeeds = [],
     directedRuns = 0,
+    database,
     coverage,
   }: {
     readonly extraSeeds?: readonly number[] | undefined
     readonly directedRuns?: number | undefined
+    readonly database: SimTarget['database']
     readonly coverage: boolean
   },
 ): void {
@@ -37,7 +39,7 @@ export function printSummary(
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
   const simulated = `${(simulatedMs / 1_000).toFixed(0)} s simulated in ${(wallMs / 1_000).toFixed(1)} s`
   print(
-    `${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps, trace hash ${traceHash}`,
+    `${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps on ${database === 'postgres' ? 'PostgreSQL' : 'PGlite'}, trace hash ${traceHash}`,
   )
   if (extraSeeds.length > 0)
     print(

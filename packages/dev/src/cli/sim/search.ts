@@ -84,7 +84,7 @@ export async function searchSeeds(
 ): Promise<SearchOutcome> {
   const { scenario, progress, keepGoing } = search
   const startedMs = nodeClock.monotonicMs()
-  const regressions = await loadRegressionSeeds(search.folder, search.system.name)
+  const regressions = await loadRegressionSeeds(search)
   const extras = [...listFaultlessRun(search, seeds[0] ?? 1), ...regressions]
   const count = Math.min(search.workers, Math.floor(seeds.length / SEEDS_PER_WORKER_MIN))
   using workers = new Workers(search, count < 2 ? 0 : count)
@@ -108,7 +108,9 @@ export async function searchSeeds(
     wallMs,
   )
   const violations = [...failed.flatMap((each) => each.violations), ...result.violations]
-  const extraSeeds = others.map(([index]) => extras[index]).filter((run) => typeof run === 'number')
+  const extraSeeds = others
+    .filter(([index]) => regressions.includes(extras[index] ?? ''))
+    .map(([index]) => Number.parseInt(String(extras[index]), 10))
   if (violations.length > 0 || failure !== undefined)
     return { result: { ...result, violations }, failure, extraSeeds }
   const fired = own.flatMap(([, each]) => each.faultsFired)
@@ -196,7 +198,7 @@ async function runRounds(
 ): Promise<SearchOutcome> {
   const { folder, system, scenario } = search
   const corpus = await SeedCorpus.open(qualifyName(folder, system.name))
-  const saved = new Set([...(await loadRegressionSeeds(folder, system.name)), ...corpus.seeds])
+  const saved = new Set([...(await loadRegressionSeeds(search)), ...corpus.seeds])
   const length = search.workers * SEEDS_PER_ROUND
   using workers = new Workers(search, search.workers)
   let result = summarize([], scenario, 0)

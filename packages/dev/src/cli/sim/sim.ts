@@ -13,6 +13,7 @@ import { availableParallelism } from 'node:os'
 import { formatFinding } from '../../map/index.ts'
 import { HoldfastError, errorToJson, print, printJson, reportFailure } from 'holdfast/internal'
 import {
+  chooseEngine,
   simulateExhaustively,
   type ExhaustiveFaultKind,
   onFatalStall,
@@ -103,9 +104,13 @@ async function readConfig(
       detail: `--mode ${options.mode} cannot be used with --duration or --check-determinism`,
     })
   const source = { ...given, database, generate: options.generate, fromTrace: options.fromTrace }
+  const target = await loadTarget(given.path, source)
+  const engine = target.scenario.database ?? chooseEngine()
   return {
     ...source,
-    ...(await loadTarget(given.path, source)),
+    ...target,
+    database: engine,
+    scenario: { ...target.scenario, database: engine },
     version: options.previousVersion,
     first,
     seeds: Array.from({ length: count }, (_, index) => (first ?? 1) + index),
@@ -130,11 +135,21 @@ async function runCommand(config: SimConfig, options: SimOptions): Promise<void>
     failure ??= leak
     progress.clear()
     if (asJson) return
-    printSummary(result, { extraSeeds, directedRuns, coverage: options.coverage === true })
+    printSummary(result, {
+      extraSeeds,
+      directedRuns,
+      database: config.database,
+      coverage: options.coverage === true,
+    })
     printUnshrunkReplay(config, violations)
   }
   const report = await runInterruptibly(async ({ signal }) =>
-    buildFailureReport(config, result.violations, { signal, progress, onConfirmed }),
+    buildFailureReport(config, result.violations, {
+      signal,
+      progress,
+      onConfirmed,
+      isFirstRun: result.seeds <= 1,
+    }),
   )
   progress.end()
   const undeclaredEdges = findUndeclaredEdgesInSimulation(
@@ -143,7 +158,13 @@ async function runCommand(config: SimConfig, options: SimOptions): Promise<void>
   )
   if (asJson) {
     const error = failure === undefined ? {} : errorToJson(failure)
-    printJson({ ...result, undeclaredEdges, ...(report && { failureReport: report }), ...error })
+    printJson({
+      ...result,
+      database: config.database,
+      undeclaredEdges,
+      ...(report && { failureReport: report }),
+      ...error,
+    })
   } else {
     // After an error, "no violation" would be misleading.
     if (failure === undefined || report !== undefined) printVerdict(result, config, report)

@@ -37,6 +37,9 @@ export type ViolationKind =
   | 'comparison'
   | 'no-result'
 
+/** The check that a mistake in the setup fails. */
+export const STARTS_WITHOUT_FAULTS = 'every service starts when no faults are injected'
+
 /** The runs of a generated workload that make one kind of check. */
 export type Stage = NonNullable<Violation['stage']>
 

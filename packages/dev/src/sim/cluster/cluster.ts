@@ -235,7 +235,7 @@ function traceTelemetry(
   { scheduler, onTelemetry }: ClusterOptions,
 ): TelemetryListener {
   return (event) => {
-    scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
+    scheduler.note(name, 'telemetry', formatTelemetryEvent(event), () => ({ telemetry: event }))
     onTelemetry(event)
   }
 }

@@ -17,7 +17,7 @@ const VALUE_CHARS_MAX = 200
 export function describeStatement(
   session: Session,
   query: Query,
-  position: Pick<StatementFacts, 'transaction' | 'startedAtUs'>,
+  position: Pick<StatementFacts, 'transaction' | 'startedAtUs' | 'result' | 'rowCount'>,
 ): StepInfo {
   const { text, params = [] } = query
   const { context } = session
@@ -31,6 +31,7 @@ export function describeStatement(
   const statement = {
     ...position,
     process: session.client.name,
+    control: findControl(text),
     endsTransaction: session.status === 'idle',
     ...(isUserStatement && { text: text.slice(0, TEXT_CHARS_MAX), values: formatValues(params) }),
   }
@@ -41,6 +42,12 @@ export function describeStatement(
     usesFrameworkTables,
     statement,
   }
+}
+
+function findControl(text: string): StatementFacts['control'] {
+  const { rollsBack, rollsBackToSavepoint } = classifyStatement(text)
+  if (rollsBack || rollsBackToSavepoint) return 'rollback'
+  return /(?:^|;)\s*savepoint\b/i.test(text) ? 'savepoint' : undefined
 }
 
 /** Returns values in the text form that PostgreSQL receives. */

@@ -821,7 +821,12 @@ export class DatabaseServer {
         : `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`
     const detail = `${classifyStatement(query.text).summary} -> ${result}`
     this.#scheduler.note(this.#actor.name, 'sql', detail, () =>
-      describeStatement(session, query, { transaction, startedAtUs }),
+      describeStatement(session, query, {
+        transaction,
+        startedAtUs,
+        result,
+        rowCount: 'error' in outcome ? undefined : outcome.result.rowCount,
+      }),
     )
   }
 }

@@ -9,7 +9,7 @@
  *   L2. A trace longer than `LINES_MAX` keeps its first `LINES_MAX / 2` and at least its last
  *       `LINES_MAX / 4` lines. Between them, it keeps only the faults and a truncation marker.
  */
-import { fnv1aStep, fnv1aString, FNV_OFFSET_BASIS } from 'holdfast/internal'
+import { fnv1aStep, fnv1aString, FNV_OFFSET_BASIS, type TelemetryEvent } from 'holdfast/internal'
 import { mix, TWO_TO_32 } from './prng.ts'
 
 /** The maximum number of lines kept. A run of a few simulated seconds writes several thousand. */
@@ -37,9 +37,13 @@ export interface TraceStep {
 
 /** The facts about a request, a response or a statement that do not affect the run. */
 export interface StepInfo {
+  /** The method and the path of a request, such as `POST /charges`. */
+  readonly request?: string
+  readonly status?: number
+  /** The length and the hash of the body of a request or a response. A request's ignores the order of its keys. */
+  readonly body?: string
+  readonly telemetry?: TelemetryEvent
   readonly idempotencyKey?: string | undefined
-  /** The hash of a request's JSON, whatever the order of its keys. */
-  readonly contentHash?: string | undefined
   /** The names of the events that a request delivers. */
   readonly events?: readonly string[]
   /** The error code of a response. */
@@ -73,6 +77,11 @@ export interface StatementFacts {
   /** The incarnation that sent it. */
   readonly process: string
   readonly endsTransaction: boolean
+  /** The row count and the hash of the rows, or `failed: ` and the error. */
+  readonly result: string
+  /** `undefined` if it failed. */
+  readonly rowCount: number | undefined
+  readonly control?: 'rollback' | 'savepoint' | undefined
   /** Present for the application's statements. */
   readonly text?: string
   readonly values?: readonly string[]

@@ -2,6 +2,7 @@
 import {
   currentContext,
   EVENTS_PATH,
+  fnv1aBytes,
   fnv1aString,
   header,
   type OutgoingRequest,
@@ -12,6 +13,7 @@ import { captureStack, findOwnLine } from '../kernel/stack.ts'
 
 /** Returns the key and the origin of a request that is being sent, or the events that it delivers. */
 export function describeRequest({
+  method,
   path,
   headers,
   withheldHeaders,
@@ -21,7 +23,8 @@ export function describeRequest({
     const context = currentContext()
     return {
       idempotencyKey: headers[header.key] ?? withheldHeaders?.[header.key],
-      contentHash: hashContent(body),
+      request: `${method} ${path}`,
+      body: `${body?.length ?? 0} B ${hashContent(body) ?? digest(body ?? new Uint8Array())}`,
       operation: context?.operation,
       traceId: context?.trace.traceId,
       location: findOwnLine([captureStack()]),
@@ -37,9 +40,16 @@ export function describeRequest({
 export function describeResponse({ status, headers, body }: WireResponse): StepInfo {
   const problem = status < 400 ? undefined : parse(body)
   return {
+    status,
+    body: digest(body),
     code: readString(problem, 'code') ?? readString(problem, 'refusal'),
     isReplayed: headers[header.replayed] === 'true',
   }
+}
+
+/** Returns the length and the hash of a body. */
+export function digest(body: Uint8Array): string {
+  return `${body.length} B ${fnv1aBytes(body).toString(16).padStart(8, '0')}`
 }
 
 /** A retry may have the same JSON with its keys in another order, for example after it was stored. */

@@ -23,14 +23,13 @@ import {
   HoldfastError,
   type Abort,
   type AbortListener,
-  fnv1aBytes,
   fnv1aString,
   type OutgoingRequest,
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
 import type { StepInfo } from '../kernel/trace.ts'
-import { describeRequest, describeResponse } from './describe-message.ts'
+import { describeRequest, describeResponse, digest } from './describe-message.ts'
 import { randomFor } from '../kernel/prng.ts'
 import { verifiedCaller } from './identity.ts'
 import { ConnectionReset, SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
@@ -506,8 +505,4 @@ export class Exchange implements AbortListener {
   #trace(kind: string, detail: string, describe?: () => StepInfo): void {
     this.#network.scheduler.note(this.#id, kind, detail, describe)
   }
-}
-
-function digest(body: Uint8Array): string {
-  return `${body.length} B ${fnv1aBytes(body).toString(16).padStart(8, '0')}`
 }

@@ -37,7 +37,7 @@ import { startNemesis } from '../cluster/nemesis.ts'
 import { SimulatedNetwork } from '../network/network.ts'
 import type { RunOptions } from './options.ts'
 import type { SeedResult } from './results.ts'
-import type { Violation, ViolationKind } from '../checks/violation.ts'
+import { STARTS_WITHOUT_FAULTS, type Violation, type ViolationKind } from '../checks/violation.ts'
 import { buildCluster, type Cluster, type ClusterOptions } from '../cluster/cluster.ts'
 import type { PreparedDatabase } from '../cluster/prepared-database.ts'
 import { CLIENT, type Incarnation } from '../kernel/process.ts'
@@ -481,7 +481,7 @@ export class Run {
         'start',
         this.#failures.hasFaultFired
           ? 'every service starts again after a crash in its first start'
-          : 'every service starts when no faults are injected',
+          : STARTS_WITHOUT_FAULTS,
         down.join('; '),
       )
     }

@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, globSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { HoldfastError } from 'holdfast/internal'
+import { HoldfastError, isHoldfastError } from 'holdfast/internal'
 
 /** The folders in which packages for Debian, Red Hat and macOS put the programs, outside PATH. */
 const USUAL_FOLDERS = [
@@ -64,6 +64,17 @@ export function findPrograms(
     detail: `simulating on PostgreSQL needs the server programs of version ${VERSION_MIN} or later, but ${tooOld[0] ?? '`initdb` and `postgres` were not found'}`,
     fix: `Install them, for example with \`apt-get install postgresql\` or \`brew install postgresql@18\`, or add their folder to PATH. No server has to be running. ${OTHER_ENGINE}`,
   })
+}
+
+/** Returns the engine that a command uses if neither it nor the scenario names one. */
+export function chooseEngine(): 'pglite' | 'postgres' {
+  try {
+    findPrograms()
+    return 'postgres'
+  } catch (error) {
+    if (isHoldfastError(error)) return 'pglite'
+    throw error
+  }
 }
 
 /** Client packages can include `initdb` without the server. */

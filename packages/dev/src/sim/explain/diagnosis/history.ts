@@ -1,7 +1,7 @@
 /**
  * Reads from a trace what the application did: its statements, its calls and its telemetry.
  */
-import { EVENTS_PATH } from 'holdfast/internal'
+import type { TelemetryEvent } from 'holdfast/internal'
 import { hasTag } from '../../database/classify-statement.ts'
 import type { StatementFacts, StepInfo, TraceStep } from '../../kernel/trace.ts'
 
@@ -61,27 +61,13 @@ export interface Delivery {
   traceId?: string | undefined
 }
 
-/** A telemetry event, with the first word of each field. */
-export type Reported = { readonly atUs: number } & Readonly<Partial<Record<Field, string>>>
+/** A telemetry event, whose fields can be read without narrowing its type. */
+export type Reported = { readonly atUs: number } & {
+  readonly [Name in FieldName<TelemetryEvent>]?: FieldValue<TelemetryEvent, Name>
+}
 
-type Field =
-  | 'type'
-  | 'operation'
-  | 'traceId'
-  | 'edge'
-  | 'event'
-  | 'id'
-  | 'duplicate'
-  | 'outcome'
-  | 'degraded'
-  | 'code'
-  | 'status'
-  | 'refusal'
-  | 'replayed'
-  | 'workflow'
-  | 'job'
-  | 'change'
-  | 'step'
+type FieldName<Event> = Event extends unknown ? keyof Event : never
+type FieldValue<Event, Name> = Event extends unknown ? Event[Name & keyof Event] : never
 
 /** What happened in one run. */
 export interface History {
@@ -111,7 +97,9 @@ export function readHistory(all: readonly TraceStep[]): History {
         writes.length > 0 && rowCount > 0 && committedAtUs < Infinity,
     )
     .toSorted((one, other) => one.committedAtUs - other.committedAtUs)
-  const telemetry = steps.filter(({ kind }) => kind === 'telemetry').map(toReported)
+  const telemetry = steps.flatMap(({ atUs, info }) =>
+    info?.telemetry ? { ...info.telemetry, atUs } : [],
+  )
   return { statements, changes, calls: readCalls(steps), telemetry }
 }
 
@@ -130,10 +118,10 @@ function readStatements(steps: readonly TraceStep[]): readonly Statement[] {
     begins.set(transaction, beganAtUs)
     const statement = toStatement(step, facts, transaction, beganAtUs)
     if (statement !== undefined) statements.push(statement)
-    if (step.detail.includes(' -> failed: ')) kept.push('failure')
-    else if (/^(?:rollback|abort)\b/i.test(step.detail))
+    if (facts.rowCount === undefined) kept.push('failure')
+    else if (facts.control === 'rollback')
       kept.length = facts.endsTransaction ? 0 : kept.lastIndexOf('savepoint') + 1
-    else if (/(?:^|; )savepoint\b/i.test(step.detail)) kept.push('savepoint')
+    else if (facts.control === 'savepoint') kept.push('savepoint')
     else if (statement !== undefined) kept.push(statement)
     if (!facts.endsTransaction || kept.includes('failure')) continue
     for (const each of kept) if (typeof each !== 'string') each.committedAtUs = step.atUs
@@ -142,13 +130,12 @@ function readStatements(steps: readonly TraceStep[]): readonly Statement[] {
 }
 
 function toStatement(
-  { source, atUs, detail, info }: TraceStep,
-  { text, values = [], startedAtUs, process }: StatementFacts,
+  { source, atUs, info }: TraceStep,
+  { text, values = [], startedAtUs, process, result, rowCount = 0 }: StatementFacts,
   transaction: string,
   beganAtUs: number,
 ): Statement | undefined {
   if (text === undefined) return undefined
-  const result = detail.slice(detail.search(/ -> (?:failed: |\d+ \w*$)/) + ' -> '.length)
   const listTables = (pattern: RegExp): readonly string[] =>
     Array.from(text.matchAll(pattern), ([, table = '']) => table.toLowerCase())
   const stream = hasTag(text, 'application-data') ? `${values[0]} '${values[2]}'` : undefined
@@ -169,7 +156,7 @@ function toStatement(
     startedAtUs,
     beganAtUs,
     result,
-    rowCount: Number.parseInt(result, 10) || 0,
+    rowCount,
     writes: writes.length === 0 ? [] : [...writes, ...streams],
     reads: writes.length === 0 ? [...listTables(READ), ...streams] : listTables(READ),
     committedAtUs: Infinity,
@@ -182,10 +169,10 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
   let completed: Reported | undefined
   for (const step of steps) {
     const { source, kind, detail, atUs, info } = step
-    if (kind === 'send' && !detail.includes(` ${EVENTS_PATH} `)) calls.set(source, toCall(step))
+    if (info?.request !== undefined) calls.set(source, toCall(step))
     else if (kind === 'event' && detail.startsWith('serve '))
       calls.get(detail.slice('serve '.length))?.deliveries.push({ startUs: atUs, endUs: Infinity })
-    else if (detail.startsWith('type=request.completed')) completed = toReported(step)
+    else if (info?.telemetry?.type === 'request.completed') completed = { ...info.telemetry, atUs }
     const delivery =
       kind === 'response' && calls.get(source)?.deliveries.find(({ endUs }) => endUs === Infinity)
     if (!delivery) continue
@@ -196,9 +183,9 @@ function readCalls(steps: readonly TraceStep[]): readonly Call[] {
       delivery.operation = completed.operation
       delivery.traceId = completed.traceId
     }
-    const [, body] = /^2\d\d (\d+ B \w+)/.exec(detail) ?? []
-    delivery.isAcknowledged = body !== undefined
-    if (body !== undefined && info?.isReplayed !== true) delivery.success = body
+    const { status = 0, body, isReplayed = false } = info ?? {}
+    delivery.isAcknowledged = status >= 200 && status < 300
+    if (delivery.isAcknowledged && body !== undefined && !isReplayed) delivery.success = body
   }
   return [...calls.values()]
 }
@@ -215,29 +202,20 @@ function findRequestsWithoutEffect(steps: readonly TraceStep[]): ReadonlySet<str
   )
 }
 
-function toCall({ source, detail, atUs, info }: TraceStep): Call {
+function toCall({ source, atUs, info }: TraceStep): Call {
   const [caller = '', callee = ''] = source.replace(/#\d+$/, '').split('>').map(toService)
-  const [method, path, bytes, , hash] = detail.split(' ')
   return {
     operation: info?.operation,
     traceId: info?.traceId,
     location: info?.location,
     edge: `${caller}>${callee}`,
     callee,
-    request: `${method} ${path}`,
-    body: `${bytes} B ${info?.contentHash ?? hash}`,
+    request: info?.request ?? '',
+    body: info?.body ?? '',
     key: info?.idempotencyKey,
     atUs,
     deliveries: [],
   }
-}
-
-function toReported({ atUs, detail }: TraceStep): Reported {
-  const fields = Array.from(detail.matchAll(/(?:^| )(\w+)=(\S*)/g), ([, name, value]) => [
-    name,
-    value,
-  ])
-  return { ...Object.fromEntries(fields.filter(([, value]) => value !== 'undefined')), atUs }
 }
 
 /** Returns `orders` for `orders-2`, `db:orders` and `db:orders/b`. */

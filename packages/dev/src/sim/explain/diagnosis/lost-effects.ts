@@ -68,7 +68,7 @@ function findUnresolvedCall({
       operation = '',
       outcome,
       degraded,
-      status = '',
+      status = 0,
       refusal,
       replayed,
     } = event
@@ -80,7 +80,8 @@ function findUnresolvedCall({
       else if (call?.edge === edge && outcome === 'ok' && call.outcome === 'failed')
         unresolved.delete(key)
     } else if (type === 'request.completed') {
-      const isDefinite = replayed === 'false' && (status.startsWith('2') || refusal !== undefined)
+      const isDefinite =
+        replayed === false && ((status >= 200 && status < 300) || refusal !== undefined)
       if (call !== undefined && isDefinite) return { call, response: event }
       unresolved.delete(key)
     }
@@ -261,7 +262,7 @@ function findCallWithoutCommit(
     )
     const hasCommitted = attempts.some(
       (attempt) =>
-        listResponses(attempt).some(({ status }) => status?.startsWith('2')) ||
+        listResponses(attempt).some(({ status = 0 }) => status >= 200 && status < 300) ||
         changes.some(
           ({ operation, traceId }) =>
             operation === attempt.operation && traceId === attempt.traceId,

@@ -106,8 +106,8 @@ test('a reader is named if it passed a row whose transaction began earlier and c
 })
 
 function explainWorkflowWith(traceId: string): readonly string[] | undefined {
-  const workflow = { type: 'workflow', workflow: 'trip', id: 's', traceId: 'workflow' }
-  const telemetry = [
+  const workflow = { type: 'workflow', workflow: 'trip', id: 's', traceId: 'workflow' } as const
+  const telemetry: History['telemetry'] = [
     { ...workflow, atUs: 1, change: 'step-started', step: 'book' },
     { ...workflow, atUs: 20, change: 'compensating' },
     { ...workflow, atUs: 30, change: 'compensated' },

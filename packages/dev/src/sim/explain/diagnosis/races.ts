@@ -244,7 +244,7 @@ function listReorderings({ telemetry, changes }: History, { isChecked }: Evidenc
     ({ traceId }) => traceId,
   )
   const handled = telemetry
-    .filter(({ type, duplicate }) => type === 'event.consumed' && duplicate === 'false')
+    .filter(({ type, duplicate }) => type === 'event.consumed' && duplicate === false)
     .flatMap(({ edge = '', event = '', id, traceId }) => {
       const isOwn = ({ operation = '' }: Statement): boolean =>
         operation.startsWith(`${edge.split('>')[1]}<`) && operation.endsWith(event)

@@ -7,6 +7,7 @@
 import type { Violation } from '../../checks/violation.ts'
 import { summarizeWorkflow } from '../../features/workflows/describe.ts'
 import { adviseOnShardCheck } from '../../features/shards/check-names.ts'
+import { describeError } from '../../kernel/process.ts'
 import type { TraceStep } from '../../kernel/trace.ts'
 import type { ShrinkResult } from '../shrink/shrink-result.ts'
 import { findMissingCompensation, findPartialCompensation } from './compensations.ts'
@@ -155,12 +156,8 @@ function findLoggedError(
 ): { readonly operation: string; readonly error: string } | undefined {
   const [, traceId] = /\bat trace (\w+)/.exec(detail) ?? []
   if (traceId === undefined) return undefined
-  const logged = steps.find(
-    (step) => step.detail.startsWith('type=error ') && step.detail.endsWith(` traceId=${traceId}`),
+  const [logged] = steps.flatMap(({ info: { telemetry } = {} }) =>
+    telemetry?.type === 'error' && telemetry.traceId === traceId ? telemetry : [],
   )
-  const [, operation, error = ''] =
-    /^type=error operation=(\S+) .*?\berror=(.*?)(?: <- .*)? traceId=/s.exec(
-      logged?.detail ?? '',
-    ) ?? []
-  return operation === undefined ? undefined : { operation, error }
+  return logged && { operation: logged.operation, error: describeError(logged.error, Infinity) }
 }

@@ -272,7 +272,7 @@ function toMarks(step: TraceStep): readonly Mark[] {
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
   if (kind === 'skip') return [{ line: '*', atUs, kind, text: `skipped ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
-  if (kind === 'telemetry') return telemetryMark(line, atUs, detail)
+  if (kind === 'telemetry') return telemetryMark(line, step)
   if (kind === 'sql') return isApplicationStatement(step) ? [sqlMark(step)] : []
   if (kind === 'engine')
     return [{ line, atUs, kind: 'fault', text: 'other transactions run first' }]
@@ -302,11 +302,12 @@ function faultMark(atUs: number, fault: string): readonly Mark[] {
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]
 }
 
-function telemetryMark(line: string, atUs: number, detail: string): readonly Mark[] {
-  const [, event] = /^type=event\.emitted event=(\S+)/.exec(detail) ?? []
-  if (event !== undefined) return [{ line, atUs, kind: 'emit', text: `emitted ${event}` }]
-  const text = describeWorkflowChange(detail)
-  return text === undefined ? [] : [{ line, atUs, kind: 'workflow', text }]
+function telemetryMark(line: string, { atUs, info }: TraceStep): readonly Mark[] {
+  const event = info?.telemetry
+  if (event?.type === 'event.emitted')
+    return [{ line, atUs, kind: 'emit', text: `emitted ${event.event}` }]
+  if (event?.type !== 'workflow') return []
+  return [{ line, atUs, kind: 'workflow', text: describeWorkflowChange(event) }]
 }
 
 function sqlMark({ source: line, atUs, detail, info }: TraceStep): Mark {

@@ -1,11 +1,12 @@
 /**
  * Describes workflow faults and workflow changes for failure reports, replays and diagrams.
  */
+import type { TelemetryEvent } from 'holdfast/internal'
 import type { TraceStep } from '../../kernel/trace.ts'
 
+type WorkflowEvent = Extract<TelemetryEvent, { readonly type: 'workflow' }>
+
 const WORKFLOW_FAULT = /^(workflow-[a-z-]+):([^/]+)\/([^ #]+) ?([^#]*)#\d+$/
-const WORKFLOW_EVENT =
-  /type=workflow workflow=(\S+) id=(.*?) change=(\S+) step=(\S+) .*?detail=(.*) traceId=/s
 
 /** Describes a fault that was directed at a workflow, or returns `undefined` for any other fault. */
 export function describeWorkflowFault(fault: string): string | undefined {
@@ -29,11 +30,15 @@ export function describeWorkflowFault(fault: string): string | undefined {
 }
 
 /** Describes a workflow's telemetry event in the trace, such as `checkout o1: reserve step-started`. */
-export function describeWorkflowChange(traced: string): string | undefined {
-  const [, workflow, id, change, step, detail] = WORKFLOW_EVENT.exec(traced) ?? []
-  if (change === undefined) return undefined
-  const subject = step === 'undefined' ? change : `${step} ${change.replace(/^step-/, '')}`
-  return `${subject} (${workflow} ${id})${detail === 'undefined' ? '' : `: ${detail}`}`
+export function describeWorkflowChange({
+  workflow,
+  id,
+  change,
+  step,
+  detail,
+}: WorkflowEvent): string {
+  const subject = step === undefined ? change : `${step} ${change.replace(/^step-/, '')}`
+  return `${subject} (${workflow} ${id})${detail === undefined ? '' : `: ${detail}`}`
 }
 
 /** Lists the steps that a workflow ran and undid, if the failure needs a fault that was directed at it. */
@@ -45,13 +50,9 @@ export function summarizeWorkflow(
   if (fault === undefined) return undefined
   const [, , name = ''] = WORKFLOW_FAULT.exec(fault) ?? []
   const ordinal = Number(fault.slice(fault.lastIndexOf('#') + 1))
-  const changes = steps.flatMap(({ kind, detail }) => {
-    const [, workflow, id, change, step] =
-      (kind === 'telemetry' && WORKFLOW_EVENT.exec(detail)) || []
-    return name.endsWith(`:${workflow}`) && !change?.startsWith('event-')
-      ? [{ id, change, step }]
-      : []
-  })
+  const changes = steps
+    .flatMap(({ info }) => (info?.telemetry?.type === 'workflow' ? info.telemetry : []))
+    .filter(({ workflow, change }) => name.endsWith(`:${workflow}`) && !change.startsWith('event-'))
   const id = [...new Set(changes.map((each) => each.id))][ordinal]
   const list = (change: string): string =>
     changes

@@ -224,6 +224,7 @@ function planFaults(
   const { calls, accepted, commits } = turn.activity
   const outages = accepted
     .filter(({ isExternal, workflowStep }) => isExternal && workflowStep !== undefined)
+    .filter(({ callee }, index, own) => own.findIndex((each) => each.callee === callee) === index)
     .map(({ workflowStep: _step, ...call }) => ({
       kind: 'connection-refused' as const,
       call,
@@ -244,6 +245,7 @@ function planFaults(
 
 function rankFault(fault: DirectedFault): number {
   if ('service' in fault) return RANK.restart
+  if ('isOutage' in fault) return RANK.providerFault
   const isToProvider = 'call' in fault && fault.call.isExternal
   return isToProvider ? RANK.providerFault + RANK[fault.kind] / 10 : RANK[fault.kind]
 }

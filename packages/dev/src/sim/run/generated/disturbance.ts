@@ -18,7 +18,8 @@ const OVERTAKING = { delayMs: 1_500, afterMs: 1_000 }
 /** It outlasts a reservation of a minute. */
 const OUTAGE_MS = 120_000
 const DOWN_MS = 200
-const JUMP_MS = 3_000
+/** It reaches back beyond the previous request, even if that had to recover from a fault. */
+const JUMP_MS = 15_000
 /** The longest delay of a write or a message in a race. It exceeds the latency of a few statements. */
 const RACE_DELAY_US_MAX = 60_000
 /** It exceeds the usual difference between the latencies of two requests. */

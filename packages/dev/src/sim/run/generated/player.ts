@@ -94,6 +94,8 @@ export interface PlayerContext {
 const SETTLE = { pollMs: 40, horizonMs: 5_000, maxMs: 40_000 }
 /** The background work of a program is invisible, so its data must have been unchanged for this long. */
 const PROGRAM_QUIET_MS = 600
+/** A clock does not jump back beyond the start of the run, so the first request must be well after it. */
+const START_MS = 300
 const PERTURBATION_MS = 1_234
 const RATE_LIMIT = { waitsMax: 3, waitMsMax: 60_000 }
 /** A workload must end within 366 days. */
@@ -146,6 +148,7 @@ export class Player {
       throw new TypeError(
         'generate.setup must return nothing, or users by name, each with `principal` or `headers`',
       )
+    await this.#sleep(START_MS)
     await this.#settle()
     this.hasGivenUsers = given !== undefined
     const users =
