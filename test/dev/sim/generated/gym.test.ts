@@ -21,12 +21,15 @@ import {
   withUpload,
   workflow,
 } from 'holdfast'
-import { simulate, type Violation } from 'holdfast-dev/sim'
+import type { Violation } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'
+import { openPgliteMemory } from '../../../../packages/dev/src/pglite/index.ts'
+import { Campaign, simulateEach, summarize } from '../../../../packages/dev/src/sim/index.ts'
 
 type Bug = 'repeated-fee' | 'repeated-bonus' | 'expired-hold' | 'double-leave' | 'lost-cent'
 
+const SEEDS_MAX = 12
 const Member = z.object({ memberId: z.int32() })
 const Cents = z.object({ cents: z.int32().min(100) })
 const refuses = { notFound: z.object({}) }
@@ -111,20 +114,20 @@ function createWork(bug: Bug | undefined) {
   return { trial, rental, bonus }
 }
 
-const expiry = schedule('expire', { cron: '*/20 * * * * *' }, async ({ tx }) => {
-  const { rowCount } = await tx.query(
-    `update holds set status = 'expired' where status = 'held' and expires_at < now()`,
-  )
-  if (rowCount > 0) await tx.query(ADD_LOCKER, [rowCount])
-})
-
 function createGym(bug?: Bug) {
   const { trial, rental, bonus } = createWork(bug)
   const own = service(gym, database, {
     uses: [toBank],
     workflows: [trial, rental],
     jobs: [bonus],
-    schedules: [expiry],
+    schedules: [
+      schedule('expire', { cron: '*/20 * * * * *' }, async ({ tx }) => {
+        const { rowCount } = await tx.query(
+          `update holds set status = 'expired' where status = 'held' and expires_at < now()`,
+        )
+        if (rowCount > 0) await tx.query(ADD_LOCKER, [rowCount])
+      }),
+    ],
     authorize: { progress: 'anyone', setPhoto: 'anyone', photo: 'anyone', paid: 'anyone' },
     handlers: {
       async join({ tx, workflows }) {
@@ -172,13 +175,19 @@ function createGym(bug?: Bug) {
   return system('gym', { services: [own], external: [external(bank)] })
 }
 
-async function run(bug: Bug | undefined, options: object) {
+async function run(bug: Bug | undefined, seeds: readonly number[], options: object) {
   const stubs = { bank: stub(bank, { handlers: { charge: () => undefined } }) }
-  return simulate(createGym(bug), { stubs, ...options })
+  const all = await simulateEach(createGym(bug), {
+    stubs,
+    seeds,
+    postgres: openPgliteMemory,
+    ...options,
+  })
+  return summarize(all, {}, 0)
 }
 
 test('every entry point succeeds', async () => {
-  const { violations, exercised } = await run(undefined, { seeds: 1, onlyStage: 'serial' })
+  const { violations, exercised } = await run(undefined, [1], { onlyStage: 'serial' })
 
   assert.deepEqual(violations, [])
   const unreached = Object.entries(exercised?.operations ?? {}).filter(([, times]) => times === 0)
@@ -186,20 +195,23 @@ test('every entry point succeeds', async () => {
   assert.equal(Object.keys(exercised?.operations ?? {}).length, 8)
 })
 
-for (const [bug, onlyStage, seeds, check, evidence] of [
-  ['repeated-fee', 'effects', 3, 'gym.join takes effect exactly once', /time passes/],
-  ['repeated-bonus', 'effects', 3, 'gym.refer takes effect exactly once', /time passes/],
-  ['expired-hold', 'effects', 3, 'gym.rent takes effect exactly once', /bank is down/],
-  ['double-leave', 'races', 3, 'gym.leave has no race', /gym\.lockers/],
-  ['lost-cent', 'serial', 1, 'gym.paid splits an amount without a remainder', /"cents":33/],
-] as const satisfies readonly (readonly [Bug, Violation['stage'], number, string, RegExp])[]) {
+for (const [bug, onlyStage, check, evidence] of [
+  ['repeated-fee', 'effects', 'gym.join takes effect exactly once', /time passes/],
+  ['repeated-bonus', 'effects', 'gym.refer takes effect exactly once', /time passes/],
+  ['expired-hold', 'effects', 'gym.rent takes effect exactly once', /bank is down/],
+  ['double-leave', 'races', 'gym.leave has no race', /gym\.lockers/],
+  ['lost-cent', 'serial', 'gym.paid splits an amount without a remainder', /"cents":33/],
+] as const satisfies readonly (readonly [Bug, Violation['stage'], string, RegExp])[]) {
   test(`${bug} is found, and its sequence passes after the fix`, async () => {
-    const [found] = (await run(bug, { seeds, onlyStage })).violations
+    const campaign = new Campaign()
+    let found: Violation | undefined
+    for (let seed = 1; seed <= SEEDS_MAX && found === undefined; seed += 1)
+      found = (await run(bug, [seed], { onlyStage, campaign })).violations[0]
 
     assert.equal(found?.check, check)
     assert.match(found.evidence?.join('\n') ?? '', evidence)
     const { seed, sequence = '' } = found
-    const fixed = await run(undefined, { seeds: [seed], onlyStage, sequence })
+    const fixed = await run(undefined, [seed], { onlyStage, sequence })
     assert.deepEqual(fixed.violations, [])
   })
 }

@@ -168,6 +168,9 @@ function isHandled(
   const { actual, serial, differences, isSameOutcome } = seen
   if (!('call' in fault) || fault.kind === 'crash') return !isSameOutcome
   const { caller, callee } = fault.call
+  // The call has succeeded in the end. Further rows may record its attempts.
+  if (fault.isOutage)
+    return differences.every(({ actual: rows, expected }) => rows.length > expected.length)
   // The call had no effect, and the caller has said so or recorded it.
   if (fault.kind === 'connection-refused')
     return (
