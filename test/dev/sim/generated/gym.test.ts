@@ -195,23 +195,24 @@ test('every entry point succeeds', async () => {
   assert.equal(Object.keys(exercised?.operations ?? {}).length, 8)
 })
 
-for (const [bug, onlyStage, check, evidence] of [
-  ['repeated-fee', 'effects', 'gym.join takes effect exactly once', /time passes/],
-  ['repeated-bonus', 'effects', 'gym.refer takes effect exactly once', /time passes/],
-  ['expired-hold', 'effects', 'gym.rent takes effect exactly once', /bank is down/],
-  ['double-leave', 'races', 'gym.leave has no race', /gym\.lockers/],
-  ['lost-cent', 'serial', 'gym.paid splits an amount without a remainder', /"cents":33/],
-] as const satisfies readonly (readonly [Bug, Violation['stage'], string, RegExp])[]) {
+for (const [bug, onlyStage, faults, check, evidence] of [
+  ['repeated-fee', 'effects', ['one-way-partition'], /^gym.join takes effect/, /time passes/],
+  ['repeated-bonus', 'effects', ['crash'], /^gym.refer takes effect/, /time passes/],
+  ['expired-hold', 'effects', ['connection-refused'], /^gym.rent takes effect/, /bank is down/],
+  ['double-leave', 'races', [], /^gym.leave has no race/, /gym.lockers/],
+  ['lost-cent', 'serial', [], /^gym.paid splits an amount/, /"cents":33/],
+] as const) {
   test(`${bug} is found, and its sequence passes after the fix`, async () => {
     const campaign = new Campaign()
     let found: Violation | undefined
     for (let seed = 1; seed <= SEEDS_MAX && found === undefined; seed += 1)
-      found = (await run(bug, [seed], { onlyStage, campaign })).violations[0]
+      found = (await run(bug, [seed], { onlyStage, faults, campaign })).violations[0]
 
-    assert.equal(found?.check, check)
+    assert.ok(found)
+    assert.match(found.check, check)
     assert.match(found.evidence?.join('\n') ?? '', evidence)
     const { seed, sequence = '' } = found
-    const fixed = await run(undefined, [seed], { onlyStage, sequence })
+    const fixed = await run(undefined, [seed], { onlyStage, faults, sequence })
     assert.deepEqual(fixed.violations, [])
   })
 }
