@@ -25,7 +25,12 @@ import type { Violation } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { openPgliteMemory } from '../../../../packages/dev/src/pglite/index.ts'
-import { Campaign, simulateEach, summarize } from '../../../../packages/dev/src/sim/index.ts'
+import {
+  Campaign,
+  encodeSequence,
+  simulateEach,
+  summarize,
+} from '../../../../packages/dev/src/sim/index.ts'
 
 type Bug = 'repeated-fee' | 'repeated-bonus' | 'expired-hold' | 'double-leave' | 'lost-cent'
 
@@ -199,7 +204,6 @@ for (const [bug, onlyStage, faults, check, evidence] of [
   ['repeated-fee', 'effects', ['one-way-partition'], /^gym.join takes effect/, /time passes/],
   ['repeated-bonus', 'effects', ['crash'], /^gym.refer takes effect/, /time passes/],
   ['expired-hold', 'effects', ['connection-refused'], /^gym.rent takes effect/, /bank is down/],
-  ['double-leave', 'races', [], /^gym.leave has no race/, /gym.lockers/],
   ['lost-cent', 'serial', [], /^gym.paid splits an amount/, /"cents":33/],
 ] as const) {
   test(`${bug} is found, and its sequence passes after the fix`, async () => {
@@ -216,3 +220,21 @@ for (const [bug, onlyStage, faults, check, evidence] of [
     assert.deepEqual(fixed.violations, [])
   })
 }
+
+test('a race is found behind a request whose random value differs from the baseline', async () => {
+  const input = { memberId: '{{2.body.memberId}}' }
+  // The attack leaves out the query, so the next request gets other random numbers.
+  const sequence = encodeSequence({
+    steps: [
+      { id: 1, operation: 'gym.photo', user: undefined, input: {} },
+      { id: 2, operation: 'gym.join', user: undefined, input: {} },
+      { id: 3, operation: 'gym.leave', user: undefined, input },
+      { id: 4, operation: 'gym.leave', user: undefined, input },
+    ],
+    attacks: [{ stage: 'races', stepIds: [3, 4] }],
+  })
+
+  const { violations } = await run('double-leave', [1], { onlyStage: 'races', sequence })
+
+  assert.equal(violations[0]?.check, 'gym.leave has no race')
+})
