@@ -53,6 +53,40 @@ require('express')().post('/', async (_, response) => response.json(await knex('
   assert.deepEqual([violations, Object.keys(outcomes)], [[], ['shop-api POST /']])
 })
 
+test('a project with Redis, BullMQ and SMTP gets fakes, and its served document is used', async (t) => {
+  const files = await project(t, {
+    'package.json': JSON.stringify({
+      name: 'mailer',
+      type: 'module',
+      scripts: { start: 'node server.js' },
+      dependencies: { bullmq: '*', ioredis: '*', nodemailer: '*', pg: '*' },
+    }),
+    'schema.sql': 'create table sent (number int, accepted text)',
+    'server.js': `import { Queue, Worker } from 'bullmq'
+import express from 'express'
+import Redis from 'ioredis'
+import nodemailer from 'nodemailer'
+import pg from 'pg'
+const [pool, redis, queue] = [new pg.Pool(), new Redis(), new Queue('mail')]
+new Worker('mail', async ({ data }) => {
+  const { accepted } = await nodemailer.createTransport().sendMail({ to: 'ada@example.com' })
+  await pool.query('insert into sent values ($1, $2)', [data.number, accepted[0]])
+})
+express()
+  .get('/openapi.json', (_, response) => response.json({ openapi: '3.1.0', paths: { '/mails': { post: {} } } }))
+  .post('/mails', async (_, response) => response.json(await queue.add('mail', { number: await redis.incr('n') })))
+  .listen(3000)`,
+  })
+  await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
+
+  const { out } = await init(files)
+  const { violations, outcomes, writes } = await runScenario(files)
+
+  assert.match(out, /sim-fakes\/bullmq\.cjs[^]*not checked/)
+  assert.deepEqual([violations, Object.keys(outcomes)], [[], ['mailer POST /mails']])
+  assert.ok(writes > 0)
+})
+
 test('the scenario of a Holdfast project generates requests', async (t) => {
   const source = new URL('counter/system.ts', import.meta.url)
   const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
