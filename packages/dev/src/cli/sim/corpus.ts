@@ -12,21 +12,39 @@ function toFile(scenario: string): string {
   return join(RESULTS_FOLDER, `corpus-${hash}.json`)
 }
 
-/** Returns `undefined` if there is no corpus that can be read. */
-export async function loadCorpus(scenario: string): Promise<Corpus | undefined> {
+/** Returns `undefined` if there is no corpus that can be read, or if it grew from other recordings. */
+export async function loadCorpus(
+  scenario: string,
+  recordings: readonly URL[],
+): Promise<Corpus | undefined> {
   try {
-    const { walks, passes }: Corpus = JSON.parse(await readFile(toFile(scenario), 'utf8'))
+    const { walks, passes, origin }: Corpus & { readonly origin: string } = JSON.parse(
+      await readFile(toFile(scenario), 'utf8'),
+    )
+    if (origin !== (await hashFiles(recordings))) return undefined
     return { walks: walks.map((steps) => [...steps]), passes: { ...passes } }
   } catch {
     return undefined
   }
 }
 
+async function hashFiles(files: readonly URL[]): Promise<string> {
+  const texts = await Promise.all(files.map(async (each) => readFile(each, 'utf8')))
+  return createHash('sha256').update(texts.join()).digest('hex')
+}
+
 /** Replaces the scenario's corpus. */
-export async function saveCorpus(scenario: string, corpus: Corpus): Promise<void> {
+export async function saveCorpus(
+  scenario: string,
+  recordings: readonly URL[],
+  corpus: Corpus,
+): Promise<void> {
   const file = toFile(scenario)
   await trySave(async () => {
-    await writeFile(`${file}.${process.pid}`, JSON.stringify(corpus))
+    await writeFile(
+      `${file}.${process.pid}`,
+      JSON.stringify({ ...corpus, origin: await hashFiles(recordings) }),
+    )
     await rename(`${file}.${process.pid}`, file)
   })
 }

@@ -44,7 +44,8 @@ export async function searchGenerated(
   const elapsedMs = (): number => nodeClock.monotonicMs() - startedMs
   // The steps of a trace are of no use without it.
   const name = scenario.generate?.trace === undefined ? qualifyName(folder, system.name) : undefined
-  const campaign = new Campaign(name === undefined ? undefined : await loadCorpus(name))
+  const recordings = scenario.generate?.recordings ?? []
+  const campaign = new Campaign(name === undefined ? undefined : await loadCorpus(name, recordings))
   const onResult = progress.countSeeds((done) =>
     budget.ms === Infinity
       ? estimateRemaining(budget.seeds)(done)
@@ -75,7 +76,8 @@ export async function searchGenerated(
     result = result.seeds === 0 ? summary : mergeSummaries(result, summary)
     failure = round.failure
   }
-  if (name !== undefined && result.seeds > failed.length) await saveCorpus(name, campaign.corpus)
+  if (name !== undefined && result.seeds > failed.length)
+    await saveCorpus(name, recordings, campaign.corpus)
   const outcome = { result: { ...result, wallMs: elapsedMs() }, failure }
   if (result.violations.length > 0 || failure !== undefined) return outcome
   const seeds = Array.from({ length: result.seeds }, (_, index) => budget.first + index)

@@ -44,6 +44,8 @@ export async function record(
   print(
     `Wrote ${requests.length} requests to ${target}, without the passwords, tokens and cookies that were recognized.`,
   )
+  const failed = requests.filter(({ succeeds }) => succeeds === false).length
+  if (failed > 0) print(`${paint('yellow', '!')} ${failed} of them did not succeed`)
   const secrets = listSecretFields(requests)
   if (secrets.length > 0)
     print(

@@ -49,7 +49,7 @@ interface Task {
   /** The step to extend. Without one, the task is a blind attempt. */
   readonly after?: Visit
   /** Sends more requests like `after`. */
-  readonly followUp?: (first: Visit, draft: Draft) => Promise<void>
+  readonly followUp?: (first: Visit, draft: Draft) => Promise<unknown>
   /** Its place in the order while its endpoint has not succeeded. */
   readonly phase: number
   /** Its place in the order afterward. */
@@ -66,7 +66,8 @@ const FAILURES_MAX = 10
 const REDONE_MAX = 8
 /** The most repetitions with which a quantity is used up, and with which a limit on rows is looked for. */
 const REPEATS_MAX = { quantity: 10, rows: 5 }
-const CHANCE = { otherUser: 0.4, manyRows: 0.3 }
+/** A competition between two users comes before the other variations, apart from this share of them. */
+const CHANCE = { otherUser: 0.4, manyRows: 0.3, competition: 0.3 }
 
 const DESTRUCTIVE =
   /^delete|(?:^|_)(?:remove|delete|archive|deactivate|ban|revoke|password|(?:log|sign)_?out)(?:_|$)/
@@ -117,9 +118,9 @@ export class Explorer {
     }
   }
 
-  #queue({ phase, ...task }: Omit<Task, 'chance'>): void {
+  #queue({ phase, ...task }: Omit<Task, 'chance'>, chance = this.#walk.random.float()): void {
     const delay = task.target.isDestructive && phase < PHASE.destructive ? PHASE.destructive : 0
-    this.#tasks.push({ ...task, phase: phase + delay, chance: this.#walk.random.float() })
+    this.#tasks.push({ ...task, phase: phase + delay, chance })
   }
 
   /** Among equals, the latest task comes first, so that the walk goes deep while the state is there. */
@@ -236,27 +237,60 @@ export class Explorer {
   /** The best race is between the last request that succeeds and the first that does not. */
   #queueVariations(target: Target, after: Visit, original: Draft): void {
     const { random, inputs } = this.#walk
-    const queue = (followUp: NonNullable<Task['followUp']>): void =>
-      this.#queue({ target, after, followUp, phase: PHASE.variety })
+    const queue = (followUp: NonNullable<Task['followUp']>, chance?: number): void =>
+      this.#queue({ target, after, followUp, phase: PHASE.variety }, chance)
     const hasQuantity = after.turn.changes.flatMap(listQuantities).length > 0
     if (target.reads.size === 0 && !hasQuantity && after.turn.activity.commits.length < 2) return
     for (const index of inputs.listVariations(original).keys())
       queue(async (first, draft) => {
-        const user = random.chance(CHANCE.otherUser) ? this.#findOther(first) : first.step.user
+        const user = random.chance(CHANCE.otherUser)
+          ? await this.#findRival(first)
+          : first.step.user
         const varied = inputs.listVariations(draft)[index]
         if (varied !== undefined) await this.#walk.send(varied, user, { after: [first.step.id] })
       })
-    if (this.#findOther(after) !== after.step.user)
-      queue(async (first, draft) => this.#repeat(first, draft, 1, this.#findOther(first)))
+    if (after.step.user !== undefined && !isPrivileged(after.step.user))
+      queue(
+        async (first, draft) => this.#compete(first, draft),
+        random.float() * CHANCE.competition,
+      )
     if (hasQuantity || random.chance(CHANCE.manyRows))
       queue(async (first, draft) =>
         this.#repeat(first, draft, hasQuantity ? REPEATS_MAX.quantity : REPEATS_MAX.rows),
       )
   }
 
-  #findOther({ step: { user } }: Visit): string | undefined {
+  /** The rival of a guest is another guest. */
+  async #findRival({ step: { user, endpoint }, draft }: Visit): Promise<string | undefined> {
     if (user === undefined || isPrivileged(user)) return user
-    return this.#walk.users.find((each) => each !== user && !isPrivileged(each)) ?? user
+    const isGuest = this.#walk.admissions.some(({ step }) => step.endpoint === endpoint)
+    const owners = isGuest ? (draft?.fields ?? []).map(({ source }) => source?.user) : []
+    return (await this.#walk.findOther(user, ...owners)) ?? user
+  }
+
+  /** Lets another user send the same request. If they are kept out, it starts again with a step that admits them. */
+  async #compete(first: Visit, draft: Draft): Promise<void> {
+    const walk = this.#walk
+    const rival = await this.#findRival(first)
+    const { reply, turn } = await this.#repeat(first, draft, 1, rival)
+    if (reply.status !== 403 && reply.status !== 404) return
+    const reads = listReads(first)
+    const admission = walk.admissions.find(
+      (each) =>
+        each.step.endpoint !== first.step.endpoint &&
+        each.turn.changes.some(({ table }) => reads.has(table)),
+    )
+    if (admission === undefined || turn.changes.length > 0) return
+    const own = this.#listEarlier(first)
+    const admitting = [...this.#listEarlier(admission), admission]
+    // Both users have to be in the same team, so a step that both need is sent once.
+    const findTwin = ({ step }: Visit): Visit | undefined =>
+      own.find((each) => each.step.endpoint === step.endpoint)
+    const twins = new Map(admitting.map((each) => [each.step.id, findTwin(each)?.step.id]))
+    const chain = [...own, ...admitting.filter((each) => findTwin(each) === undefined), first]
+    const again = await this.#resend(chain.map(toSimplest), twins)
+    if (again?.draft !== undefined && hasEffect(again))
+      await this.#repeat(again, again.draft, 1, admission.step.user)
   }
 
   async #run({
@@ -278,7 +312,12 @@ export class Explorer {
       if (state === undefined) return
       const drafts = listVariants(this.#create(target, state))
       count = drafts.length
-      await this.#attempt(target, state, drafts[variant])
+      const { reply } = await this.#attempt(target, state, drafts[variant])
+      // A row that later steps have used may be protected from removal.
+      const isProtected = target.isDestructive && reply.kind === 'refused' && reply.status !== 404
+      const fresh =
+        isProtected && !target.hasSucceeded && state === latest && (await this.#redo(after))
+      if (fresh) await this.#attempt(target, fresh, this.#create(target, fresh))
     }
   }
 
@@ -311,27 +350,24 @@ export class Explorer {
     draft: Draft,
     timesMax: number,
     user = first.step.user,
-  ): Promise<void> {
+  ): Promise<Visit> {
     const walk = this.#walk
     let last = first
     for (let times = 0; times < timesMax && !walk.isOver; times += 1) {
       last = await walk.send(walk.inputs.repeat(draft), user, { after: [last.step.id] })
-      if (!hasEffect(last) || outcomeOf(last.reply) !== outcomeOf(first.reply)) return
+      if (!hasEffect(last) || outcomeOf(last.reply) !== outcomeOf(first.reply)) break
     }
+    return last
   }
 
   /** Returns a step like this one, on new rows where that is needed. */
   async #redo(visit: Visit): Promise<Visit | undefined> {
-    const { visits } = this.#walk
     if (this.#copies.has(visit) && this.#copies.get(visit) === undefined) return undefined
     this.#copies.set(visit, undefined)
     const isRepeatable = visit.turn.changes.every(
       (each) => each.before === undefined || describeTransition(each) === `${each.table} updated`,
     )
-    const earlier = visit.needs
-      .flatMap((id) => visits[id - 1] ?? [])
-      .filter((each) => hasEffect(each) && !each.step.signsIn)
-      .slice(-REDONE_MAX)
+    const earlier = this.#listEarlier(visit)
     const chains = [
       ...(isRepeatable ? [[visit]] : []),
       ...(earlier.length > 0 ? [[...earlier, visit]] : []),
@@ -345,7 +381,18 @@ export class Explorer {
     return undefined
   }
 
-  async #resend(chain: readonly Visit[]): Promise<Visit | undefined> {
+  #listEarlier({ needs }: Visit): readonly Visit[] {
+    return needs
+      .flatMap((id) => this.#walk.visits[id - 1] ?? [])
+      .filter((each) => hasEffect(each) && !each.step.signsIn)
+      .slice(-REDONE_MAX)
+  }
+
+  /** `twins` gives the step in the chain that stands for another. */
+  async #resend(
+    chain: readonly Visit[],
+    twins = new Map<number, number | undefined>(),
+  ): Promise<Visit | undefined> {
     const walk = this.#walk
     const ids = new Map<number, number>()
     const aliases = new Map<unknown, unknown>()
@@ -364,6 +411,7 @@ export class Explorer {
         : walk.send(walk.inputs.refresh(draft, created, translate), step.user))
       if (!hasEffect(last)) continue
       ids.set(step.id, last.step.id)
+      for (const [other, twin] of twins) if (twin === step.id) ids.set(other, last.step.id)
       for (const [old, value] of created) aliases.set(old, value)
     }
     return last
@@ -383,6 +431,11 @@ function toTarget(endpoint: Endpoint): Target {
     hasSucceeded: false,
     failures: 0,
   }
+}
+
+/** With the smallest numbers, two requests reach a limit. */
+function toSimplest(visit: Visit): Visit {
+  return { ...visit, draft: visit.draft && simplify(visit.draft) }
 }
 
 function hasWorked(visit: Visit): boolean {

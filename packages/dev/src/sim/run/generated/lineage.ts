@@ -23,6 +23,8 @@ interface WrittenRow {
   isDeleted: boolean
 }
 
+type Condition = readonly [column: string, value: string]
+
 /** A list shows as much with two rows as with all. */
 const QUERY_ROWS_MAX = 2
 
@@ -74,6 +76,30 @@ function listNames(row: JsonObject, key: readonly string[]): readonly string[] {
     )
     .flatMap(([, value]) =>
       typeof value === 'string' || typeof value === 'number' ? String(value) : [],
+    )
+}
+
+/** Lists the IDs that a statement on one table requires. Small numbers are the IDs of many things, so their columns matter. */
+function listConditions({
+  text,
+  params = [],
+}: Activity['statements'][number]): readonly Condition[] {
+  const [, where = '', ...more] = text.split(/\bwhere\b/i)
+  if (more.length > 0 || /\b(?:or|not|join|union|with|using)\b|\(\s*select\b/i.test(text)) return []
+  // An insert conflicts with a row that has its IDs.
+  const [, columns = '', values = ''] =
+    /^\s*insert\b[^(]*\(([^()]*)\)\s*values\s*\(([^()]*)\)\s*on\b/i.exec(text) ?? []
+  const inserted = columns.split(',').map((each, index) => `${each}=${values.split(',')[index]}`)
+  return [...(columns === '' ? where : inserted.join()).matchAll(/(\w+)"?\s*=\s*\$(\d+)/g)]
+    .map(([, column = '', index]): Condition => [column, String(params[Number(index) - 1])])
+    .filter(([column, value]) => namesId(column) && /^\d+$/.test(value))
+}
+
+function mayHaveMet({ writes }: WrittenRow, conditions: readonly Condition[]): boolean {
+  return writes
+    .flatMap(({ change: { before, after } }) => [before ?? [], after ?? []].flat())
+    .some((row) =>
+      conditions.every(([column, value]) => !(column in row) || String(row[column]) === value),
     )
 }
 
@@ -138,9 +164,16 @@ export class Lineage {
       reads.flatMap(([table, values]) => {
         const all = [...(this.#rows.get(table)?.values() ?? [])]
         const isWhole = ![...values].some((each) => /\d/.test(each))
-        const found = all.filter(
-          ({ names }) => isWhole || names.some((each) => values.has(each) || joined.has(each)),
-        )
+        const conditions = played.turn.activity.statements
+          .filter((each) => listReads(played, [each]).has(table))
+          .map(listConditions)
+        const found = all
+          .filter(
+            ({ names }) => isWhole || names.some((each) => values.has(each) || joined.has(each)),
+          )
+          .filter(
+            (row) => conditions.length === 0 || conditions.some((each) => mayHaveMet(row, each)),
+          )
         return played.step.endpoint.isQuery || isWhole ? found.slice(-QUERY_ROWS_MAX) : found
       })
     const changed = played.turn.changes.flatMap((change) => {

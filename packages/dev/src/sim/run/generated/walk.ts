@@ -58,6 +58,8 @@ export class Walk {
   readonly known: KnownValues
   readonly inputs: InputGenerator
   readonly lineage: Lineage = new Lineage()
+  /** The steps that have succeeded for another user after the owner was refused, such as accepting an invitation. */
+  readonly admissions: Visit[] = []
   /** True if a compensation keeps failing. The liveness check would first retry it for an hour. */
   isStuck = false
   readonly #player: Player
@@ -105,6 +107,15 @@ export class Walk {
     for (const user of ['user-1', 'user-2']) await this.#signUp(user)
   }
 
+  /** Returns an ordinary user other than these, and registers a third if that is needed. */
+  async findOther(...users: readonly (string | undefined)[]): Promise<string | undefined> {
+    const find = (): string | undefined =>
+      this.users.find((each) => !users.includes(each) && !isPrivileged(each))
+    if (find() === undefined && this.#signIns.has('user-2') && !this.#signIns.has('user-3'))
+      await this.#signUp('user-3')
+    return find()
+  }
+
   /** Returns who sends a request: a user who is known to be allowed, or else the owner of what it names. */
   chooseUser({ endpoint, fields }: Draft, usual?: string): string | undefined {
     if (this.#signIn.includes(endpoint)) return undefined
@@ -116,7 +127,7 @@ export class Walk {
     return this.#permitted.get(endpoint) ?? owner ?? this.users[0]
   }
 
-  /** Sends a request, and tries the users with other roles if it is forbidden. */
+  /** Sends a request, and tries another user if it is refused, and those with other roles if it is forbidden. */
   async sendAsPermitted(draft: Draft, user: string | undefined, basis: Basis = {}): Promise<Visit> {
     const { endpoint } = draft
     let visit = await this.send(draft, user, basis)
@@ -124,7 +135,9 @@ export class Walk {
     const isSettled = this.visits.some(
       ({ step, reply }) => step.endpoint === endpoint && reply.kind === 'ok',
     )
-    if (visit.reply.status !== 403 || isSettled) return visit
+    if (isSettled) return visit
+    const admission = await this.#sendAsGuest(visit, draft, basis)
+    if (admission !== undefined || visit.reply.status !== 403) return admission ?? visit
     if (!this.#player.sessions.has(ADMIN) && this.#signIns.size > 0) await this.#signUp(ADMIN)
     const others = this.users.filter(
       (each) => each !== user && (isPrivileged(each) || this.#player.hasGivenUsers),
@@ -135,6 +148,22 @@ export class Walk {
       this.#permitted.set(endpoint, other)
       return next
     }
+    return visit
+  }
+
+  /** Nobody can bid in their own auction. Each new way of refusing the owner gets one such attempt. */
+  async #sendAsGuest(refused: Visit, draft: Draft, basis: Basis): Promise<Visit | undefined> {
+    const { step, reply, isNew } = refused
+    const isOwner =
+      step.user !== undefined && draft.fields.some(({ source }) => source?.user === step.user)
+    if (!isNew || !isOwner || reply.kind !== 'refused' || reply.status === 404) return undefined
+    const guest = await this.findOther(step.user)
+    const visit = guest === undefined ? undefined : await this.send(draft, guest, basis)
+    if (guest === undefined || visit === undefined || !hasEffect(visit)) return undefined
+    this.#permitted.set(step.endpoint, guest)
+    this.admissions.push(visit)
+    // A later registration would come between the two requests of a race.
+    await this.findOther(step.user, guest)
     return visit
   }
 
