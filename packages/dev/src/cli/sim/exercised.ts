@@ -8,10 +8,10 @@ const LISTED_MAX = 8
 
 type Counts = Readonly<Record<string, number>>
 
-/** Returns the lines of the summary. After a failure, it has only the notes, unless `coverage` is set. */
+/** Returns the lines of the summary. After a failure, it has only the notes, unless `isComplete` is set. */
 export function formatExercised(
   result: SimulationResult,
-  { coverage }: { readonly coverage: boolean },
+  { isComplete }: { readonly isComplete: boolean },
 ): readonly string[] {
   const { exercised = {}, outcomes, workflows, violations, writes } = result
   const {
@@ -33,7 +33,7 @@ export function formatExercised(
     ),
   ]
   // A search that has stopped at a failure says little about what is reachable.
-  if (!coverage && violations.some(({ kind }) => kind !== 'no-result')) return warnings
+  if (!isComplete && violations.some(({ kind }) => kind !== 'no-result')) return warnings
   const reached = Object.fromEntries(
     workflows.map(({ workflow, steps }) => [workflow, steps.length]),
   )

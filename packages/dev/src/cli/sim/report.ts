@@ -27,11 +27,13 @@ export function printSummary(
     extraSeeds = [],
     directedRuns = 0,
     database,
+    keepGoing,
     coverage,
   }: {
     readonly extraSeeds?: readonly number[] | undefined
     readonly directedRuns?: number | undefined
-    readonly database: SimTarget['database']
+    readonly database?: SimTarget['database']
+    readonly keepGoing: boolean
     readonly coverage: boolean
   },
 ): void {
@@ -49,7 +51,7 @@ export function printSummary(
     print(
       `${paint('dim', 'also ran')}  ${plural(directedRuns, 'run')} with one fault where the seeds had few or none`,
     )
-  for (const line of formatExercised(result, { coverage })) print(line)
+  for (const line of formatExercised(result, { isComplete: coverage || keepGoing })) print(line)
   if (injectionPoints !== undefined)
     print(
       `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
@@ -94,6 +96,13 @@ export function printVerdict(
   report: FailureReport | undefined,
 ): void {
   if (report !== undefined) printFailureReport(report, target)
+  for (const [check, all] of Map.groupBy(violations, (each) => each.check)) {
+    const other = check === report?.violation.check ? undefined : selectSimplestViolation(all)
+    if (other?.evidence === undefined) continue
+    print(`${paint('red', 'FAIL')}  “${check}”  seed ${other.seed}  not shrunk`)
+    for (const line of other.evidence) print(`  ${line}`)
+    print(`  replay   ${formatReplayCommand(unshrunkToken(other, target), target)}\n`)
+  }
   const failed = new Set(violations.map(({ seed }) => seed)).size
   const hint = target.keepGoing
     ? ''

@@ -138,7 +138,7 @@ async function runCommand(config: SimConfig, options: SimOptions): Promise<void>
     printSummary(result, {
       extraSeeds,
       directedRuns,
-      database: config.database,
+      ...config,
       coverage: options.coverage === true,
     })
     printUnshrunkReplay(config, violations)

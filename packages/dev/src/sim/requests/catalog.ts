@@ -75,7 +75,8 @@ export async function loadCatalog(
   const trace =
     traceFile === undefined ? undefined : parseTraces(await readText(traceFile), traceFile, all)
   const internal = listInternalOperations(system)
-  const entries = all.filter(({ name }) => !internal.has(name))
+  const { skip = [] } = generate
+  const entries = all.filter(({ name }) => !internal.has(name) && !skip.includes(name))
   const opaque = entries.filter(({ schema }) => Object.keys(schema).length === 0)
   const catalog = {
     endpoints: entries.filter((each) => !opaque.includes(each)),
@@ -92,6 +93,7 @@ export async function loadCatalog(
     traced: trace?.requests ?? [],
     notes: [
       ...notes,
+      ...skip.map((name) => `${name} was not called, because it is in generate.skip`),
       ...opaque.map(
         ({ name }) =>
           `no input was generated for ${name}, which has no JSON Schema. Record a request`,
@@ -140,11 +142,19 @@ function validate(
         "Use a key such as 'sku' or 'orders.place.sku'.",
       )
   }
-  for (const option of ['races', 'effects', 'compensations', 'shared'] as const) {
-    const unknown = allow[option]?.find((name) => !operations.includes(name))
+  const { races, effects, compensations, shared } = allow
+  const lists = {
+    'allow.races': races,
+    'allow.effects': effects,
+    'allow.compensations': compensations,
+    'allow.shared': shared,
+    'generate.skip': generate.skip,
+  }
+  for (const [option, names] of Object.entries(lists)) {
+    const unknown = names?.find((name) => !operations.includes(name))
     if (unknown !== undefined)
       throw invalid(
-        `allow.${option} names the unknown operation '${unknown}'`,
+        `${option} names the unknown operation '${unknown}'`,
         `Use one of: ${[...new Set(operations)].join(', ')}.`,
       )
   }

@@ -95,6 +95,8 @@ function toEndpoint(
   )
   if (type === undefined && types.length > 0)
     return `${name} was not called, because its body is ${types[0]}`
+  if (JSON.stringify(operation['responses'] ?? {}).includes('"text/event-stream"'))
+    return `${name} was not called, because a program's event streams are not simulated`
   const isForm = FORM_TYPE.test(type ?? '')
   const parameters = [
     // Some documents do not declare the parameters in their paths.

@@ -12,6 +12,8 @@ import type { GeneratedUser } from './session.ts'
  * const generate: GenerateOptions = { fields: { coupon: (random) => random.pick(['TEN', 'FREE']) } }
  */
 export interface GenerateOptions {
+  /** The operations that get no generated request, such as a long poll. They have the names that the summary shows. */
+  readonly skip?: readonly string[]
   /**
    * Runs at the start of every run, without faults. It can return users by name, who replace the
    * generated ones. The user named `stranger` only repeats the requests of others, in the access check.

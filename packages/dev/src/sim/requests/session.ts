@@ -21,12 +21,13 @@ export type TokenHeader = readonly [name: string, prefix: string]
 export const PASSWORD = 'Simulated1!pass'
 
 const TOKEN_CHARS_MIN = 8
+const CSRF = /[cx]srf/i
 
 /** Returns the access token in the body of a response. */
 export function findToken(body: unknown): string | undefined {
   const found = listLeaves(body).find(([path, value]) => {
     const name = toWords(path.join('_'))
-    const isToken = /(?:^|_)(?:token|jwt)$/.test(name) && !/refresh|csrf|page|next/.test(name)
+    const isToken = /(?:^|_)(?:token|jwt)$/.test(name) && !/refresh|[cx]srf|page|next/.test(name)
     return isToken && String(value).length >= TOKEN_CHARS_MIN
   })
   return found && String(found[1]).replace(/^Bearer /, '')
@@ -38,6 +39,7 @@ export class Session {
   readonly #headers: GeneratedUser['headers']
   #cookies: Readonly<Record<string, string>> = {}
   #token: string | undefined
+  #csrfToken: string | undefined
 
   constructor({ principal, headers }: GeneratedUser = {}) {
     this.principal = principal
@@ -52,6 +54,8 @@ export class Session {
   receive({ cookies, body, kind }: Reply, { isSignIn }: { readonly isSignIn: boolean }): void {
     if (isSignIn || this.hasCredentials) this.#cookies = { ...this.#cookies, ...cookies }
     if (isSignIn && kind === 'ok') this.#token = findToken(body) ?? this.#token
+    const [, csrf] = listLeaves({ body, cookies }).find(([path]) => CSRF.test(path.join())) ?? []
+    if (isSignIn && csrf !== undefined) this.#csrfToken = String(csrf)
   }
 
   /** Returns the headers that authenticate a request. */
@@ -60,6 +64,7 @@ export class Session {
     return {
       ...(cookies.length > 0 && { cookie: cookies.map((pair) => pair.join('=')).join('; ') }),
       ...(this.#token !== undefined && { [name]: prefix + this.#token }),
+      ...(this.#csrfToken && { 'x-csrf-token': this.#csrfToken, 'x-xsrf-token': this.#csrfToken }),
       ...this.#headers,
     }
   }

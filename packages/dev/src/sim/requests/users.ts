@@ -143,6 +143,8 @@ export function findSignIn(endpoints: readonly Endpoint[]): readonly Endpoint[] 
   const find = (pattern: RegExp): Endpoint | undefined =>
     candidates.find(({ name, route }) => [name, route].some((each) => pattern.test(toWords(each))))
   const register = find(/register|sign_?up/) ?? find(/(?:user|account|customer)s?_?$/)
-  const logIn = find(/log_?in|sign_?in/) ?? find(/(?:session|token|auth\w*)s?$/)
+  const logIn =
+    find(/log_?in|sign_?in/) ??
+    find(/(?:session|token|auth[a-z]*)s?(?:_(?:password|local|email|credentials))?$/)
   return register === undefined ? [] : [...new Set([register, logIn ?? register])]
 }

@@ -76,6 +76,7 @@ export function validateScenario(
   assertKnown('database', [scenario.database ?? 'pglite'], ['pglite', 'postgres'])
   assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
   assertKnown('option of generate', Object.keys(scenario.generate ?? {}), [
+    'skip',
     'setup',
     'fields',
     'recordings',

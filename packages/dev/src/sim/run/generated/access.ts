@@ -37,6 +37,9 @@ const TENANT_COLUMN = /^(?:tenant|org|organization|workspace)(?:_?id)?$/
 const CAPABILITY_FIELD =
   /(?:^|_)(?:token|secret|signature|share|invite|invitation)(?:_(?:code|key|link))?$/
 
+/** The same holds for a `code` in such a route. */
+const REDEMPTION = /reset|recover|verif|confirm|activat|invit|redeem/i
+
 /** How many references are followed from a row to one that names its owner. */
 const PARENTS_MAX = 2
 
@@ -56,6 +59,8 @@ export function isAccessCandidate(
   const { endpoint, user, signsIn } = step
   const fields = listLeaves(input).filter(([[place = '']]) => !place.startsWith('header'))
   if (fields.some(([path]) => CAPABILITY_FIELD.test(toWords(fieldOf(path))))) return false
+  const isRedeeming = REDEMPTION.test(endpoint.route)
+  if (isRedeeming && fields.some(([path]) => /code|otp/i.test(fieldOf(path)))) return false
   if (user === undefined || signsIn === true || reply.kind !== 'ok') return false
   if (endpoint.access === 'open' || experiment.allows('shared', endpoint.name)) return false
   return (

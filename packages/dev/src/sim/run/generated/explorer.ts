@@ -18,7 +18,7 @@ import {
 } from '../../requests/input-generator.ts'
 import { entityOf, type KnownValue, selectForField, toEntity } from '../../requests/known-values.ts'
 import { outcomeOf } from '../../requests/reply.ts'
-import { type Endpoint, renumberReferences } from '../../requests/step.ts'
+import { type Endpoint, listDependencies, renumberReferences } from '../../requests/step.ts'
 import { isPrivileged, listFieldNames } from '../../requests/users.ts'
 import { describeTransition, listReads } from './lineage.ts'
 import { hasEffect } from './player.ts'
@@ -281,8 +281,8 @@ export class Explorer {
         each.turn.changes.some(({ table }) => reads.has(table)),
     )
     if (admission === undefined || turn.changes.length > 0) return
-    const own = this.#listEarlier(first)
-    const admitting = [...this.#listEarlier(admission), admission]
+    const own = this.#listSources(first)
+    const admitting = [...this.#listSources(admission), admission]
     // Both users have to be in the same team, so a step that both need is sent once.
     const findTwin = ({ step }: Visit): Visit | undefined =>
       own.find((each) => each.step.endpoint === step.endpoint)
@@ -379,6 +379,14 @@ export class Explorer {
       return last
     }
     return undefined
+  }
+
+  /** Lists the steps whose values a step uses, directly or not. */
+  #listSources({ step }: Visit): readonly Visit[] {
+    const direct = listDependencies(step.input).flatMap((id) => this.#walk.visits[id - 1] ?? [])
+    return [...new Set(direct.flatMap((each) => [...this.#listSources(each), each]))].filter(
+      (each) => !each.step.signsIn,
+    )
   }
 
   #listEarlier({ needs }: Visit): readonly Visit[] {

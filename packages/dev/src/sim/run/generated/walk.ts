@@ -5,6 +5,7 @@ import { Choices } from '../../requests/choices.ts'
 import {
   type Draft,
   InputGenerator,
+  isPathParameter,
   listOwnIds,
   simplify,
   toInput,
@@ -169,7 +170,10 @@ export class Walk {
 
   async send(draft: Draft, user: string | undefined, basis: Basis = {}): Promise<Visit> {
     const hasOwnId = listOwnIds(draft).some(
-      (field) => !draft.optional.includes(draft.fields.indexOf(field)),
+      // An ID in the path names what the request is about, such as a wallet.
+      (field) =>
+        !draft.optional.includes(draft.fields.indexOf(field)) &&
+        !isPathParameter(draft.endpoint, fieldOf(field.path)),
     )
     const [input, simplest] = [draft, simplify(draft)].map(toInput)
     return this.play(
@@ -242,6 +246,10 @@ export class Walk {
   async #signUp(user: string): Promise<void> {
     const [register] = this.#signIn
     if (register === undefined) return
+    const csrf = this.experiment.catalog.endpoints.find(({ route }) =>
+      /^GET .*[cx]srf/i.test(route),
+    )
+    const before = csrf ? [await this.play({ endpoint: csrf, user, input: {}, signsIn: true })] : []
     for (let guess = 0; guess < GUESSES_MAX; guess += 1) {
       const draft = this.inputs.create(register, { isNew: true })
       const input = toInput(guess % 2 === 0 ? simplify(draft) : draft)
@@ -254,7 +262,7 @@ export class Walk {
         ...(isPromoted && { isPromoted }),
       })
       if (visit.reply.kind !== 'ok') continue
-      this.#signIns.set(user, [visit])
+      this.#signIns.set(user, [visit, ...before])
       // A token can contain the role.
       if (isPromoted || findToken(visit.reply.body) === undefined) await this.#logIn(user, input)
       return
