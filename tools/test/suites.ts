@@ -82,7 +82,8 @@ export const SLOW: readonly string[] = [
 
 /** Every test file, relative to the repository's root. */
 export function allTestFiles(): readonly string[] {
-  const exclude = ['**/node_modules']
+  // `npm run test:citus` runs that folder, because CI cannot install Citus.
+  const exclude = ['**/node_modules', 'test/citus']
   return [...new Set(TEST_GLOBS.flatMap((glob) => globSync(glob, { exclude }).toSorted()))]
 }
 

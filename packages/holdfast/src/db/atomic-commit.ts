@@ -2,7 +2,8 @@
  * Finds the foreign tables and Citus tables that a service can write to.
  *
  * The other server commits such a write first. If the local commit then fails, the write remains
- * without its idempotency key, and a retry repeats it (docs/failures/non-atomic-commit.md).
+ * without its idempotency key, and a retry repeats it (docs/failures/non-atomic-commit.md). A service
+ * that is declared as distributed may write to Citus tables, because it commits in two phases.
  */
 import { HoldfastError } from '../base/errors/index.ts'
 import type { Transaction } from './database.ts'
@@ -14,12 +15,15 @@ const UNDEFINED_FILE = '58P01'
 const FOREIGN_FIX =
   "Make each table read-only. With postgres_fdw, run: alter foreign table <name> options (add updatable 'false', add truncatable 'false'). Or revoke insert, update, delete and truncate from the named role, also on the table's parents and views. Write to the other server from a job or a subscriber, with its own connection"
 const CITUS_FIX =
-  "Holdfast does not support Citus tables. Make them local with undistribute_table('<name>') or citus_schema_undistribute('<schema>'), or revoke the named role's privileges to write to them"
+  "Declare the database with `distributed` from 'holdfast/citus' (docs/operate/scaling.md#citus). Or make the tables local with undistribute_table('<name>'), or revoke the named role's privileges to write to them"
+const DISTRIBUTED_FIX =
+  "Keep Holdfast's own tables local, and create the extension before the service starts instead of in a migration"
 
 /** Returns HF_CONFIG_INVALID if there are such tables. `subject` names the service and its shard. */
 export async function findNonAtomicWrites(
   tx: Transaction,
   subject: string,
+  isDistributed = false,
 ): Promise<HoldfastError | undefined> {
   const refusal = (problem: string, fix: string): HoldfastError =>
     new HoldfastError('HF_CONFIG_INVALID', {
@@ -31,11 +35,13 @@ export async function findNonAtomicWrites(
       const { rows } = await tx.savepoint(async () => {
         // The estimated cost of a recursive query can start JIT, which takes seconds.
         await tx.script('set local jit = off')
-        const value = await tx.query<{ name: string }>(selectWritable(wrapper), [tx.schema])
+        const text = selectWritable(wrapper, isDistributed)
+        const value = await tx.query<{ name: string }>(text, [tx.schema])
         return { keep: false, value }
       })
       if (rows.length === 0) continue
-      const [kind, fix] = wrapper === null ? ['Citus', CITUS_FIX] : ['foreign', FOREIGN_FIX]
+      const citusFix = isDistributed ? DISTRIBUTED_FIX : CITUS_FIX
+      const [kind, fix] = wrapper === null ? ['Citus', citusFix] : ['foreign', FOREIGN_FIX]
       const names = rows.slice(0, NAMES_MAX).map(({ name }) => name)
       const tables = `${rows.length} writable ${kind} table(s)`
       return refusal(`${tables} can commit separately: ${names.join(', ')}`, fix)
@@ -82,10 +88,15 @@ const LINK = `
   select refobjid, ev_class from pg_rewrite w join pg_class c on c.oid = ev_class and relkind <> 'm'
     join pg_depend on classid = 'pg_rewrite'::regclass and objid = w.oid and refclassid = 'pg_class'::regclass`
 
-function selectWritable(wrapper: string | null): string {
+/** Two-phase commit covers the application's tables, if Citus manages `hf.two_phase` (`features/citus`). */
+const IS_UNPROTECTED = `
+  logicalrelid::oid in (select oid from pg_class where relnamespace = to_regnamespace($1) and relname <> 'two_phase')
+  or not exists (select from pg_catalog.pg_dist_partition where logicalrelid = to_regclass('hf.two_phase'))`
+
+function selectWritable(wrapper: string | null, isDistributed: boolean): string {
   const tables =
     wrapper === null
-      ? 'select logicalrelid::oid from pg_catalog.pg_dist_partition'
+      ? `select logicalrelid::oid from pg_catalog.pg_dist_partition${isDistributed ? ` where ${IS_UNPROTECTED}` : ''}`
       : `select ftrelid from pg_foreign_table join pg_foreign_server s on s.oid = ftserver where srvfdw = ${wrapper}`
   // The updatability test locks the table, so it comes after the test of the privileges.
   return `

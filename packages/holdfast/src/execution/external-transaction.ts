@@ -29,7 +29,7 @@ import {
   type System,
   unchecked,
 } from '../model/index.ts'
-import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
+import { claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import type { Tracer } from '../telemetry/index.ts'
 import type { World } from '../base/world/index.ts'
 import { capture } from '../model/serialization/index.ts'
@@ -189,7 +189,7 @@ export async function runOnce<T>(
     await storeResponse(framework, keyClaim, { status: 200, body })
     return { value, isReplayed: false }
   }
-  const record = await findRecord(framework, keyClaim)
+  const record = await findVisibleRecord(framework, keyClaim)
   if (record?.state !== 'done' || record.body === undefined) {
     throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
       detail: `the key '${key}' was canceled`,
@@ -210,6 +210,6 @@ export async function cancelKey(executor: SqlExecutor, key: string): Promise<boo
   const keyClaim = { scope: SCOPE, id: key }
   return (
     (await insertTombstone(framework, keyClaim)) ||
-    (await findRecord(framework, keyClaim))?.state === 'cancelled'
+    (await findVisibleRecord(framework, keyClaim))?.state === 'cancelled'
   )
 }

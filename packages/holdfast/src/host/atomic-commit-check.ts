@@ -2,7 +2,7 @@
  * Reports a foreign table or a Citus table that becomes writable while the service runs. The service
  * continues, because it may never write to that table. Its next start is refused.
  */
-import { findNonAtomicWrites } from '../db/index.ts'
+import { distributionOf, findNonAtomicWrites } from '../db/index.ts'
 import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 
@@ -15,7 +15,7 @@ export function watchAtomicCommits(context: ServiceContext): BackgroundWorker {
     name: 'atomic-commit',
     async step() {
       const error = await database.transaction({ timeoutMs: 5_000, readOnly: true }, (tx) =>
-        findNonAtomicWrites(tx, service.name),
+        findNonAtomicWrites(tx, service.name, distributionOf(service.db) !== undefined),
       )
       if (error !== undefined) loop.report(error)
       return INTERVAL_MS

@@ -9,6 +9,7 @@ import { HoldfastError } from '../base/errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import {
   type Database,
+  distributionOf,
   type FeatureTables,
   type Migration,
   type MigrationStatus,
@@ -32,7 +33,10 @@ export async function readMigrations(service: Service): Promise<readonly Migrati
   const declared = migrationsUrlOf(service)
   if (declared === undefined) return []
   try {
-    return await readFolder(folderOf(service.name, declared), service.db.migratedBy === 'external')
+    const isExternal = service.db.migratedBy === 'external'
+    const files = await readFolder(folderOf(service.name, declared), isExternal)
+    const adapt = distributionOf(service.db)?.adaptMigration
+    return adapt === undefined ? files : files.map((file) => Object.assign({ adapt }, file))
   } catch (cause) {
     if (cause instanceof HoldfastError) throw cause
     const { pathname } = declared

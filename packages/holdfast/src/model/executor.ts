@@ -130,6 +130,8 @@ export const DATABASE_OPTIONS: readonly string[] = [
 export interface DatabaseDeclaration<Tx = unknown> extends DatabaseOptions {
   /** Present if the database is declared with `sharded`. */
   readonly sharding?: Sharding
+  /** Present if the database is declared with `distributed`, from `holdfast/citus`. */
+  readonly '~distribution'?: object
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */
   readonly wrapExecutor: (executor: HandlerExecutor) => Tx
 }

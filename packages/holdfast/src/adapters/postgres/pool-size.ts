@@ -23,7 +23,7 @@ const LOOKUP_MS_MAX = 3_000
 
 /**
  * The most connections that one instance opens: its pool, one for notifications, one for the leases of queued
- * work, one for those of leaders and one to inspect the quorum. Instances can have any role, so all count alike.
+ * work, one for those of leaders and one for the quorum or for Citus. Instances can have any role, so all count alike.
  */
 export function connectionsPerInstance(service: Service, poolSize: number): number {
   const { jobs, subscriptions, leaders, db } = service
@@ -31,7 +31,7 @@ export function connectionsPerInstance(service: Service, poolSize: number): numb
     true,
     jobs.length + subscriptions.length > 0,
     leaders.length > 0,
-    db.durability === 'quorum',
+    db.durability === 'quorum' || db['~distribution'] !== undefined,
   ]
   return poolSize + others.filter(Boolean).length
 }

@@ -11,6 +11,8 @@ import {
 } from '../../adapters/index.ts'
 import {
   type Database,
+  type Distribution,
+  distributionOf,
   findNonAtomicWrites,
   openDatabase,
   verifySearchPath,
@@ -146,6 +148,7 @@ async function checkServer(
     return pass(`a pooler in ${mode} mode, which is supported`)
   })
   const features = featureTablesOf(service, config)
+  const distribution = distributionOf(service.db)
   const results = await Promise.all([
     run('database', () => checkPrimary(database)),
     run('postgres-version', () => checkVersion(database)),
@@ -159,9 +162,9 @@ async function checkServer(
     run('atomic-commit', async () => {
       const options = { timeoutMs: REQUEST_MS_MAX, readOnly: true }
       const error = await database.transaction(options, (tx) =>
-        findNonAtomicWrites(tx, service.name),
+        findNonAtomicWrites(tx, service.name, distribution !== undefined),
       )
-      return error ? fromError(error, 'fail') : pass('no foreign table or Citus table is writable')
+      return error ? fromError(error, 'fail') : pass('no writable table commits separately')
     }),
     run('exposure', () => checkExposure(database, service)),
     run('inbox', () => checkInbox(database, service)),
@@ -171,6 +174,8 @@ async function checkServer(
   if (tenancy !== undefined)
     results.push(await run('tenancy', () => checkTenancy(database, tenancy.role)))
   const replicas = replicaOptionsOf(config, service)
+  if (distribution !== undefined)
+    results.push(await run('citus', () => checkCluster(distribution, service, config, database)))
   results.push(...(await checkReplicas(service.name, { primary: postgres, replicas }, clock)))
   if (demand !== undefined) return { results: [...results, pooler], demand }
   const budget = await run('connection-budget', () =>
@@ -180,4 +185,21 @@ async function checkServer(
     ),
   )
   return { results: [...results, pooler, budget] }
+}
+
+async function checkCluster(
+  distribution: Distribution,
+  service: Service,
+  config: Config,
+  database: Database,
+): Promise<Verdict> {
+  try {
+    distribution.verifyService(service, replicaOptionsOf(config, service).size > 0)
+  } catch (error) {
+    return fromError(error, 'fail')
+  }
+  const problems = await distribution.inspect(service, database)
+  if (problems.length === 0) return pass('every worker is reachable and fit for two-phase commit')
+  const fixes = new Set(problems.map(({ fix }) => fix))
+  return fail(problems.map(({ detail }) => detail).join('; '), [...fixes].join(' '))
 }

@@ -127,12 +127,14 @@ export async function migrate(
   const available = sortMigrations(migrations)
   const existing = filesUpTo(available, baseline)
   const framework = await new FrameworkUpgrade(database, withLock, timeoutMs).run(features)
+  if (database.prepareCluster !== undefined) await database.prepareCluster(withLock)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
     applied: toSteps('hf', framework.applied),
     adopted: [],
     newer: toSteps('hf', framework.newer),
   }
   const isChecked = subject !== undefined && database.isServer === true
+  const isDistributed = database.prepareCluster !== undefined
   const applyUntilAtomic = async (
     tx: Transaction,
     first?: string,
@@ -140,7 +142,7 @@ export async function migrate(
     const next = await applyNext(tx, { ...options, available, existing, steps })
     if (typeof next === 'function') return [next]
     if (next.kind === 'adopted' && audit !== undefined) tx.beforeCommit(audit)
-    const refusal = isChecked ? await findNonAtomicWrites(tx, subject) : undefined
+    const refusal = isChecked ? await findNonAtomicWrites(tx, subject, isDistributed) : undefined
     if (refusal === undefined) return [next]
     if (next.kind !== 'newer')
       return [next, ...(await applyUntilAtomic(tx, first ?? next.files[0]))]

@@ -37,7 +37,7 @@ export async function runScript(
   const before = await tx.query<{ id: string }>(transactionId)
   await tx.script(lockPolicy(sql))
   try {
-    await tx.script(sql)
+    await tx.script(migration.adapt === undefined ? sql : await migration.adapt(tx, sql))
   } catch (error) {
     throw migrationFailedError(migration, error, step)
   }

@@ -9,11 +9,12 @@
  *   U2. Reads never wait for the quorum.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Durability, Rows } from '../../model/index.ts'
+import type { DatabaseDeclaration, Durability, Rows } from '../../model/index.ts'
 import type { World } from '../../base/world/index.ts'
 import type { ConnectionPool, Statement } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { Database, StatementOptions } from '../database.ts'
+import { distributionOf } from '../distribution.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { QuorumConnection } from './quorum-connection.ts'
 import { QuorumGate } from './quorum-gate.ts'
@@ -45,15 +46,17 @@ const USE_LOGIN_ROLE: Statement = {
 }
 
 /**
- * Like `openDatabase`, with the declared durability. An embedded database has no standbys, so the
- * declaration does not apply to it.
+ * Like `openDatabase`, with the declared durability or distribution. An embedded database has no
+ * standbys and no workers, so neither applies to it.
  */
 export function openDurableDatabase(
   connections: ConnectionPool,
   world: DatabaseWorld,
-  { durability }: { readonly durability?: Durability },
+  db: Pick<DatabaseDeclaration, 'durability' | '~distribution'>,
 ): Database {
-  if (durability !== 'quorum' || connections.exclusive) return openDatabase(connections, world)
+  const distribution = connections.isServer === true ? distributionOf(db) : undefined
+  if (distribution !== undefined) return distribution.open(connections, world)
+  if (db.durability !== 'quorum' || connections.exclusive) return openDatabase(connections, world)
   const gate = new QuorumGate(world.timers, () => inspect(connections, world))
   const database = withGate(connections, world, gate)
   const close = async (): Promise<void> => {

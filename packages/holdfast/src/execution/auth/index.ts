@@ -21,6 +21,13 @@ export {
   receivePrincipal,
 } from './principal.ts'
 export { redactError } from './redact-error.ts'
-export { confineToTenant, inspectTenancy, TENANT_ROLE_FIX, verifyTenancy } from './tenancy.ts'
+export {
+  confineToTenant,
+  ENTER_TENANT_SQL,
+  LEAVE_TENANT,
+  inspectTenancy,
+  TENANT_ROLE_FIX,
+  verifyTenancy,
+} from './tenancy.ts'
 export { qualifyId, unqualifyId } from './tenant-id.ts'
 export { TENANT_LEAK_FIX } from './tenant-leaks.ts'

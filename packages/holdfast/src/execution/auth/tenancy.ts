@@ -33,8 +33,11 @@ import {
 import { currentContext } from '../../telemetry/index.ts'
 import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
 
-const ENTER = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
-const LEAVE: Statement = {
+/** Precedes each statement of the application. Its parameters are the role and the tenant. */
+export const ENTER_TENANT_SQL = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
+
+/** Follows each statement of the application. */
+export const LEAVE_TENANT: Statement = {
   text: 'set local role to default',
   params: [],
   isPlannedOnce: true,
@@ -52,7 +55,7 @@ export function confineToTenant(
     if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
   }
   const enter = {
-    text: ENTER,
+    text: ENTER_TENANT_SQL,
     params: [tenancy.role, principal?.tenant ?? ''],
     isPlannedOnce: true,
   }
@@ -60,7 +63,7 @@ export function confineToTenant(
     // The transaction may be aborted, so nothing can be sent before a rollback.
     ...(isRollbackToSavepoint(text) ? [] : [enter]),
     { text, params, rowMode, isApplication: true },
-    LEAVE,
+    LEAVE_TENANT,
   ]
   return {
     '~schema': tx.schema,

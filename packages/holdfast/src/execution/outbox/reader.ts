@@ -12,6 +12,7 @@
  *   Q5. The outcome of a delivery is written to the message's own row or to none. After a failover,
  *       the new primary may reuse the `seq` of an in-flight message for a different one.
  *   Q6. A shard returns no row of a bucket that it does not own.
+ *   Q7. In a cluster, a row is returned only when its transaction is visible on every server.
  */
 import { assert } from '../../base/errors/index.ts'
 import {
@@ -115,6 +116,7 @@ export async function deleteAndFetch(
   const isComplete = fetched.length < limit && totalBytes(fetched) < FETCH_BYTES_MAX
   // Neither a failover nor a cancellation can take back what is returned.
   const mustWait = (isReplicated || database.verifyQuorum !== undefined) && fetched.length > 0
+  if (database.awaitCommits !== undefined && fetched.length > 0) await database.awaitCommits()
   const durable = mustWait ? await keepReplicated(database, edge, fetched) : fetched
   return { messages: await claimForDelivery(database, durable), isComplete }
 }

@@ -12,7 +12,7 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import { fenceStatement } from '../../db/leases/index.ts'
 import { startBackgroundOperation } from '../../execution/background/index.ts'
 import { isCausedByAbort, leaseLostError, type Term } from './election.ts'
-import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { findDatabaseError, type Transaction, whenVisible } from '../../db/index.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { copyForAttempt, executeTransaction } from '../../execution/index.ts'
 import { type Leader, leaderOperation } from '../../model/index.ts'
@@ -48,7 +48,7 @@ export async function runRound(
   const report = (error: unknown): void => operation.report(error)
   try {
     await operation.run(async () => {
-      const progress = await readProgress(database, leader)
+      const progress = await whenVisible(database, readProgress(database, leader))
       const prepared = await prepare(dependencies, term, { progress, onTimeout: report })
       if (!term.isHeld()) term.signal.throwIfAborted()
       await commit(dependencies, term, { progress, prepared })

@@ -12,7 +12,7 @@
  *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
  */
 import type { Abort } from '../../base/world/index.ts'
-import { isOwnedSql, queryByIndex, sqlTag, UNASSIGNED_BUCKET } from '../../db/index.ts'
+import { isOwnedSql, queryByIndex, sqlTag, UNASSIGNED_BUCKET, whenVisible } from '../../db/index.ts'
 import { BackgroundLoop } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { accountNameOf, currentPrincipal } from '../../telemetry/index.ts'
@@ -150,7 +150,8 @@ export class Watcher<Answer> {
     const limit = budget.begin()
     const params = [`[${waits.map(({ row }) => row).join(',')}]`, limit]
     const statement = { text: this.#text, params, isPlannedOnce: true }
-    const { rows } = await queryByIndex<{ position: number; answer: string }>(database, statement)
+    const read = queryByIndex<{ position: number; answer: string }>(database, statement)
+    const { rows } = await whenVisible(database, read, (found) => found.rows.length > 0)
     budget.end(
       rows.map(({ position, answer }) => ({
         account: waits[position - 1]?.account,

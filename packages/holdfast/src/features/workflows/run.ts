@@ -173,7 +173,11 @@ export class WorkflowAttempt implements WorkAttempt {
     if (claimed.wakes > 0) await this.#refresh()
     recordInterruptions(this.#journal)
     let saved = await this.#save()
+    const { awaitCommits } = serviceContext.database
     while (saved.next.kind === 'continue') {
+      // A step can follow from an event or a child's result that has arrived since the claim.
+      if (awaitCommits !== undefined && saved.actions.length > 0)
+        await this.#retrier.persist(awaitCommits)
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
       if (this.#journal.header.failure !== undefined)
         for (const step of this.#inFlight.keys())

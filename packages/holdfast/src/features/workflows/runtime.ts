@@ -4,7 +4,7 @@
 import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
-import { type Executor, frameworkExecutor, type Transaction } from '../../db/index.ts'
+import { type Executor, frameworkExecutor, type Transaction, whenVisible } from '../../db/index.ts'
 import type { DeliveredEvent, ServiceContext, ServiceHooks } from '../../execution/context/index.ts'
 import {
   assertKnownOptions,
@@ -170,8 +170,15 @@ export class WorkflowRuntime {
       for (let polls = 0; ; polls += 1) {
         const found = await readRun<Result>(access, id, options.step)
         const isUnfinished = found?.status === 'running' || found?.status === 'compensating'
-        if (!isUnfinished || found.hasReachedStep === true || deadline.hasPassed() || abort.aborted)
+        if (
+          !isUnfinished ||
+          found.hasReachedStep === true ||
+          deadline.hasPassed() ||
+          abort.aborted
+        ) {
+          if (context.database.awaitCommits !== undefined) await context.database.awaitCommits()
           return found
+        }
         const delayMs = exponentialBackoffMs(WAIT_POLL_MS.first, polls, WAIT_POLL_MS.max)
         await wakeup.wait(timers, Math.min(delayMs, deadline.remainingMs()))
       }
@@ -190,7 +197,9 @@ function createReader(
   const bind = captureContext()
   const workflows = createWorkflowWriter(
     bind(async (workflow, work) =>
-      work(openWorkflow(context, executor, workflow)).finally(onIndirectRead),
+      whenVisible(context.database, work(openWorkflow(context, executor, workflow))).finally(
+        onIndirectRead,
+      ),
     ),
   )
   return {

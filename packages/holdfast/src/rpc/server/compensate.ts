@@ -30,7 +30,7 @@ import {
   lockCompensated,
   whenKeyIsFree,
 } from '../../execution/index.ts'
-import type { Transaction } from '../../db/index.ts'
+import { type Transaction, whenVisible } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { validate } from '../../model/serialization/index.ts'
 import { currentContext } from '../../telemetry/index.ts'
@@ -81,7 +81,7 @@ export async function compensate(
   let isReplayed = false
   let found: CompensatedCall['kind'] | undefined
   const undo = async (tx: Transaction): Promise<HandlerResult> => {
-    const original = await lockCompensated(tx, claim)
+    const original = await lockOriginal(serviceContext, tx, claim)
     pending.onBegin()
     found = original.kind
     isReplayed = original.kind === 'other' || original.kind === 'compensated'
@@ -121,7 +121,7 @@ async function cancelOriginal(
   { claim, remainingMs }: CompensationRequest,
 ): Promise<CompensatedCall> {
   const cancel = async (tx: Transaction): Promise<CompensatedCall> => {
-    const original = await lockCompensated(tx, claim)
+    const original = await lockOriginal(serviceContext, tx, claim)
     if (original.kind === 'committed' || original.kind === 'absent')
       tx.beforeCommit(beginCompensationStatement(claim))
     return original
@@ -129,6 +129,14 @@ async function cancelOriginal(
   return whenKeyIsFree(serviceContext, claim, { timeoutMs: remainingMs() }, (timeoutMs) =>
     executeTransaction(serviceContext, timeoutMs, cancel),
   )
+}
+
+function lockOriginal(
+  { database }: ServiceContext,
+  tx: Transaction,
+  claim: Claim,
+): Promise<CompensatedCall> {
+  return whenVisible(database, lockCompensated(tx, claim), ({ kind }) => kind !== 'absent')
 }
 
 function hasSucceeded(call: CompensatedCall): call is CompensatedCall & { kind: 'committed' } {

@@ -8,7 +8,7 @@
  *   W3. Nothing runs while there is no waiter.
  */
 import { Wakeup } from '../../../base/async/index.ts'
-import type { Database } from '../../../db/index.ts'
+import { type Database, whenVisible } from '../../../db/index.ts'
 import type { ServiceContext } from '../../../execution/context/index.ts'
 import { captureContext, reportError } from '../../../telemetry/index.ts'
 
@@ -80,7 +80,8 @@ export class InboxWatcher {
       if (isDue) polledAtMs = clock.monotonicMs()
       const batch = [...this.#waiters].filter(({ unasked }) => isDue || unasked.has(database))
       try {
-        this.#record(database, batch, await findRows(database, batch))
+        const found = await whenVisible(database, findRows(database, batch), ({ size }) => size > 0)
+        this.#record(database, batch, found)
       } catch (error) {
         if (!hasFailed) reportError(this.#context, 'wait for events', error)
         hasFailed = true

@@ -1,0 +1,168 @@
+/**
+ * Adapts the statements of a connection to Citus, without adding a round trip to a handler.
+ *
+ * Invariants:
+ *   W1. Citus forwards every SET LOCAL of a transaction to the workers, which includes its timeouts.
+ *   W2. A read-write transaction asks for two-phase commit before the application's first statement.
+ *       The triggers in `install.ts` would miss one that writes none of Holdfast's tables.
+ *   W3. The workers have the tenant of every statement that is confined to one. Citus does not
+ *       forward `set_config`, so the application cannot use that function.
+ *   W4. The statements of a script are sent one by one, because Citus forwards the whole text of a
+ *       query for many kinds of DDL.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import {
+  type Connection,
+  type ConnectionPool,
+  qualify,
+  runTogether,
+  sanitizeSql,
+  splitScript,
+  type Statement,
+} from '../../db/index.ts'
+import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/index.ts'
+import type { Rows } from '../../model/index.ts'
+import { TWO_PHASE_SETTING } from './install.ts'
+
+/** Without the second setting, a SELECT would reach a worker outside a transaction. */
+const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'; set local citus.select_opens_transaction_block = on`
+
+const prepared = (text: string): Statement => ({ text, params: [], isPlannedOnce: true })
+
+/** Holdfast's statements outside a transaction write only its own tables. */
+const SKIP_TWO_PHASE = prepared(`select set_config('${TWO_PHASE_SETTING}', 'on', true)`)
+
+/** Citus logs in to a worker as the current role, so forwarding SET ROLE would only cost a round trip. */
+const RESET_ROLE = prepared(`select set_config('role', null, true)`)
+
+/** Matches the statements that neither change a setting nor restore an earlier one. */
+const KEEPS_SETTINGS = /^\s*(?:select|insert|update|delete|merge|with)\b/i
+
+/** Returns a pool whose connections follow the invariants above. */
+export function withCitusStatements(pool: ConnectionPool): ConnectionPool {
+  return {
+    exclusive: pool.exclusive,
+    isServer: pool.isServer === true,
+    acquire: async (waitMsMax) => adapt(await pool.acquire(waitMsMax)),
+    ...(pool.listen && { listen: pool.listen.bind(pool) }),
+    ...(pool.openDedicated && { openDedicated: pool.openDedicated.bind(pool) }),
+    ...(pool.usage && { usage: pool.usage.bind(pool) }),
+    close: () => pool.close(),
+  }
+}
+
+function adapt(connection: Connection): Connection {
+  const rewriter = new Rewriter(connection.schema)
+  return {
+    schema: connection.schema,
+    query: (...args) => connection.query(...args),
+    script: (text) => connection.script(text),
+    release: (options) => connection.release(options),
+    async runPipelined<Row>(statements: readonly Statement[], results: Rows<Row>[] = []) {
+      const groups = rewriter.rewrite(statements)
+      const sent = groups.flat()
+      const all: Rows<Row>[] = []
+      try {
+        await runTogether(connection, sent, all)
+        return results
+      } catch (error) {
+        rewriter.onFailure(sent.slice(all.length))
+        throw withScriptPosition(error, sent[all.length])
+      } finally {
+        let end = 0
+        for (const { length } of groups) {
+          const last = all[(end += length) - 1]
+          if (last !== undefined) results.push(last)
+        }
+      }
+    },
+  }
+}
+
+/** A statement as it is sent. `before` is the text that precedes it in its script. */
+type Sent = Statement & { readonly before?: string }
+
+/** The state of one checkout of a connection. */
+class Rewriter {
+  readonly #useTwoPhase: Statement
+  #access: 'none' | 'read-only' | 'read-write' = 'none'
+  #hasAskedForTwoPhase = false
+  #workersTenant: unknown
+
+  constructor(schema: string | undefined) {
+    this.#useTwoPhase = prepared(qualify('select hf.use_two_phase()', schema))
+  }
+
+  /** Returns what to send for each statement. The last of each group has that statement's result. */
+  rewrite(statements: readonly Statement[]): readonly (readonly Sent[])[] {
+    const groups = statements.map((each) => this.#rewrite(each))
+    const isWrite = ({ text, isStandalone }: Statement): boolean =>
+      isStandalone !== true && /\b(?:insert|update|delete)\b/.test(text)
+    if (this.#access === 'none' && statements.some(isWrite)) groups[0]?.unshift(SKIP_TWO_PHASE)
+    return groups
+  }
+
+  /** `unfinished` are the statement that has failed and those that the server has skipped. */
+  onFailure(unfinished: readonly Statement[]): void {
+    this.#workersTenant = undefined
+    if (unfinished.includes(this.#useTwoPhase)) this.#hasAskedForTwoPhase = false
+  }
+
+  #rewrite(statement: Statement): Sent[] {
+    const { text, params, isApplication = false } = statement
+    if (text === LEAVE_TENANT.text) return [RESET_ROLE]
+    if (!KEEPS_SETTINGS.test(text)) this.#workersTenant = undefined
+    if (statement.isBegin === true) {
+      this.#access = text.includes(' read only') ? 'read-only' : 'read-write'
+      this.#hasAskedForTwoPhase = false
+      return [{ ...statement, text: text.replace(/(?=; |$)/, `; ${FORWARD_SETTINGS}`) }]
+    }
+    if (params === undefined) return splitIntoStatements(statement)
+    if (text === ENTER_TENANT_SQL)
+      return [...this.#askForTwoPhase(), ...this.#forwardTenant(params[1]), statement]
+    // SET TRANSACTION must precede every query.
+    if (!isApplication || /^\s*set\s+transaction\b/i.test(text)) return [statement]
+    assertNoSetConfig(text)
+    return [...this.#askForTwoPhase(), statement]
+  }
+
+  #askForTwoPhase(): readonly Statement[] {
+    if (this.#hasAskedForTwoPhase || this.#access !== 'read-write') return []
+    this.#hasAskedForTwoPhase = true
+    return [this.#useTwoPhase]
+  }
+
+  #forwardTenant(tenant: unknown): readonly Statement[] {
+    if (tenant === this.#workersTenant) return []
+    this.#workersTenant = tenant
+    return [{ text: `set local holdfast.tenant = ${toLiteral(String(tenant))}`, params: [] }]
+  }
+}
+
+/** SET takes no parameters. The result is ASCII, and means the same under every setting and encoding. */
+function toLiteral(value: string): string {
+  const escape = (character: string): string =>
+    `\\U${(character.codePointAt(0) ?? 0).toString(16).padStart(8, '0')}`
+  return `E'${value.replaceAll(/[^\w-]/gu, escape)}'`
+}
+
+function splitIntoStatements(script: Statement): Sent[] {
+  const parts = splitScript(script.text)
+  if (parts.length <= 1) return [script]
+  return parts.map(({ text, start }) => ({ text, before: script.text.slice(0, start) }))
+}
+
+/** Makes an error's position refer to the whole script. PostgreSQL counts characters from 1. */
+function withScriptPosition(error: unknown, failed: Sent | undefined): unknown {
+  if (failed?.before === undefined || !(error instanceof Error)) return error
+  const within = Number(Reflect.get(error, 'position') ?? 1)
+  return Object.assign(error, { position: String(Array.from(failed.before).length + within) })
+}
+
+function assertNoSetConfig(text: string): void {
+  if (!/set_config/i.test(text) || !/\bset_config\b/i.test(sanitizeSql(text, Infinity))) return
+  throw new HoldfastError('HF_DB_STATEMENT_FAILED', {
+    detail: 'the statement calls set_config, whose value Citus does not send to its workers',
+    fix: 'Use SET LOCAL, which Citus forwards.',
+  })
+}
