@@ -1,5 +1,6 @@
 /** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
 import { client, command, contract, edge, service, sql, system } from 'holdfast'
+import { distributed } from 'holdfast/citus'
 import { jwt } from 'holdfast/jwt'
 import { connectPostgres, httpNetwork, nodeWorld, type RunningSystem, serve } from 'holdfast/node'
 import { z } from 'zod'
@@ -14,7 +15,15 @@ import {
   toKeySet,
   TRACED_FRACTION,
 } from './production.ts'
-import { PATH, POOL_SIZE, type Query, SCHEMA, type Transfer, transfer } from './workload.ts'
+import {
+  DISTRIBUTED_SCHEMA,
+  PATH,
+  POOL_SIZE,
+  type Query,
+  SCHEMA,
+  type Transfer,
+  transfer,
+} from './workload.ts'
 
 /** The method of `tx` with which the handler writes. With `defer`, its three writes are sent with COMMIT. */
 export type Writes = 'query' | 'defer'
@@ -36,9 +45,11 @@ function createHandler(writes: Writes) {
 export async function startServer(
   url: string,
   writes: Writes,
+  { isDistributed = false } = {},
 ): Promise<Pick<RunningSystem, 'origin' | 'drain'>> {
   const bank = contract('bank', { transfer: command(operation) })
-  const bankService = service(bank, noMigrations, { handlers: { transfer: createHandler(writes) } })
+  const database = isDistributed ? distributed(noMigrations) : noMigrations
+  const bankService = service(bank, database, { handlers: { transfer: createHandler(writes) } })
   const world = nodeWorld(httpNetwork())
   const host = assembleHost({
     service: bankService,
@@ -48,7 +59,7 @@ export async function startServer(
     }),
     world,
     connections: connectPostgres({ url, poolSize: POOL_SIZE }),
-    migrations: [{ number: 1, name: 'tables', sql: SCHEMA }],
+    migrations: [{ number: 1, name: 'tables', sql: isDistributed ? DISTRIBUTED_SCHEMA : SCHEMA }],
     resolve: () => '',
     onTelemetry: () => {},
   })

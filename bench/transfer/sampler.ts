@@ -24,7 +24,7 @@ const COUNT_EFFECTS = `
   where balance <> ${INITIAL_BALANCE} + coalesce(sum, 0)`
 
 /** The server that a subject runs. */
-export type Variant = { readonly production?: Production } & (
+export type Variant = { readonly production?: Production; readonly isDistributed?: boolean } & (
   | { readonly server: 'holdfast'; readonly writes: Writes }
   | { readonly server: 'fastify'; readonly statements: Statements }
 )

@@ -13,11 +13,11 @@ async function start({ production, ...variant }: Variant): Promise<string> {
   process.env['NODE_ENV'] = 'production'
   if (variant.server === 'holdfast') {
     const { startServer, startProductionServer } = await import('./holdfast.ts')
-    if (production === undefined) return (await startServer(url, variant.writes)).origin
+    if (production === undefined) return (await startServer(url, variant.writes, variant)).origin
     return (await startProductionServer(url, variant.writes, production)).origin
   }
   if (production === undefined)
-    return (await import('./baseline.ts')).startServer(url, variant.statements)
+    return (await import('./baseline.ts')).startServer(url, variant.statements, variant)
   const { startProductionServer } = await import('./production-baseline.ts')
   return startProductionServer(url, variant.statements, production)
 }

@@ -23,6 +23,11 @@ export const SCHEMA = `
   create table transfer (id text primary key, source int not null, target int not null, cents int not null);
   insert into account select generate_series(0, ${ACCOUNTS - 1}), ${INITIAL_BALANCE};`
 
+/** The same on Citus. Most transfers write to both workers. */
+export const DISTRIBUTED_SCHEMA = `${SCHEMA}
+  select create_distributed_table('account', 'id');
+  select create_distributed_table('transfer', 'id');`
+
 /** The input of a transfer. `id` is its idempotency key. */
 export interface Transfer {
   readonly id: string

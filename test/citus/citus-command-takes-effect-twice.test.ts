@@ -41,7 +41,8 @@ test("a worker's lost reply to the commit does not pay twice", async (t) => {
   await t.test('without the declaration, the service does not start', async () => {
     await assert.rejects(start(declare(database), citus.coordinator.url), {
       code: 'HF_CONFIG_INVALID',
-      message: /writable Citus table.*`distributed`/s,
+      message: /writable Citus table/,
+      fix: /`distributed`/,
     })
   })
 

@@ -4,7 +4,9 @@ import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import {
   command,
+  compensation,
   contract,
+  edge,
   event,
   job,
   service,
@@ -27,6 +29,7 @@ const keyed = (path: string) =>
 const bank = contract('bank', {
   pay: keyed('pay'),
   prepared: keyed('prepared'),
+  undo: compensation('prepared'),
   open: keyed('open'),
   approve: keyed('approve'),
   paid: event({ payload: Payment }),
@@ -103,9 +106,10 @@ const bankService = service(bank, database, {
       await workflows.start(settle, input)
     },
     prepared: withPrepare(
-      () => null,
+      async () => null,
       ({ tx, input }) => write(tx, input.id),
     ),
+    undo: ({ tx, input }) => look(tx, input.id, 'compensation'),
     open: async ({ workflows, input }) => void (await workflows.start(review, input)),
     async approve({ tx, workflows, input }) {
       write(tx, input.id)
@@ -115,13 +119,15 @@ const bankService = service(bank, database, {
   subscriptions: [subscribe(bank.paid, ({ tx, event: { id } }) => look(tx, id, 'subscriber'))],
 })
 
+const toBank = edge(bank, { deadline: '5s', only: ['prepared', 'undo'] })
+
 const KINDS = ['subscriber', 'job', 'workflow']
 const seenBy = (id: string) => KINDS.map((kind) => seen.get(`${id} ${kind}`))
 
 test('nothing runs before its rows are visible', async (t) => {
   // Only Holdfast can then finish a commit.
   await using citus = await startCitus({ settings: 'fsync = off\ncitus.recover_2pc_interval = -1' })
-  await using app = await start(bankService, citus.coordinator.url)
+  await using app = await start(bankService, citus.coordinator.url, { uses: [toBank] })
   const visible = async (id: string): Promise<number> =>
     (await citus.query(`select id from payment where id = '${id}'`)).length
 
@@ -147,7 +153,10 @@ test('nothing runs before its rows are visible', async (t) => {
       assert.equal((await app.post(path, { id })).error, 'HF_DB_COMMIT_UNKNOWN unknown')
       assert.equal((await app.post(path, { id })).error, 'HF_DB_UNREACHABLE none')
     }
+    await assert.rejects(app.call(toBank.prepared, { id: 'c1' }))
+    await assert.rejects(app.call(toBank.undo, { id: 'c1' }))
     await pause(3_000)
+    assert.equal(seen.get('c1 compensation'), undefined)
     assert.deepEqual(seenBy('p2'), [undefined, undefined, undefined])
     assert.equal(seen.get('r1 running workflow'), undefined)
 
@@ -159,6 +168,8 @@ test('nothing runs before its rows are visible', async (t) => {
     busy.step.resolve()
     assert.deepEqual(await citus.query('select id from hf_bank.job where failures > 0'), [])
     assert.equal((await app.post('/prepared', { id: 'p3' })).error, undefined)
+    await app.call(toBank.undo, { id: 'c1' })
+    assert.equal(seen.get('c1 compensation'), ROWS)
   })
 
   await t.test('without the barrier, the replay and all work miss the rows', async () => {

@@ -15,7 +15,12 @@ if (bin === undefined || problem !== undefined) {
   process.exit(2)
 }
 const selected = files.length > 0 ? files : globSync(`${import.meta.dirname}/*.test.ts`).toSorted()
-const flags = ['--conditions=holdfast-src', '--test', '--test-concurrency=1', '--test-reporter=spec']
+const flags = [
+  '--conditions=holdfast-src',
+  '--test',
+  '--test-concurrency=1',
+  '--test-reporter=spec',
+]
 const { status } = spawnSync(process.execPath, [...flags, ...selected], {
   stdio: 'inherit',
   env: { ...process.env, TEST_CITUS_BIN: resolve(bin) },

@@ -32,7 +32,7 @@ export interface Fault {
 export interface CitusCluster extends AsyncDisposable {
   readonly coordinator: CitusNode
   readonly workers: readonly CitusNode[]
-  /** Runs a statement on the coordinator. */
+  /** Runs a statement on the coordinator. It finds the tables of the service `bank`. */
   query<Row extends object>(text: string): Promise<Row[]>
   addWorker(): Promise<void>
   /** Resolves when the fault has happened. */
@@ -44,7 +44,8 @@ export interface CitusCluster extends AsyncDisposable {
 /** Says why the programs in `bin` cannot run Citus, if they cannot. */
 export function findCitusProblem(bin: string): string | undefined {
   const config = join(bin, 'pg_config')
-  if (!existsSync(config)) return `${bin} has no pg_config. Name the folder of PostgreSQL's programs.`
+  if (!existsSync(config))
+    return `${bin} has no pg_config. Name the folder of PostgreSQL's programs.`
   const shared = execFileSync(config, ['--sharedir'], { encoding: 'utf8' }).trim()
   if (existsSync(join(shared, 'extension/citus.control'))) return undefined
   return `The PostgreSQL in ${bin} lacks the Citus extension: ${shared}/extension has no citus.control. Install Citus for it.`
@@ -83,7 +84,8 @@ export async function startCitus({
       port: hasProxy ? port + 1 : port,
       start: () => control('start'),
       crash: () => control('-m', 'immediate', 'stop'),
-      readPid: async () => Number.parseInt(await readFile(join(data, 'postmaster.pid'), 'utf8'), 10),
+      readPid: async () =>
+        Number.parseInt(await readFile(join(data, 'postmaster.pid'), 'utf8'), 10),
     }
     await directory.initialize(name, 'trust')
     await appendFile(join(data, 'postgresql.conf'), `${SETTINGS}port = ${port}\n${settings}\n`)
@@ -95,7 +97,8 @@ export async function startCitus({
     return node
   }
   const coordinator = await startNode('coordinator', false)
-  const query = <Row extends object>(text: string) => queryOnce<Row>(coordinator.url, text)
+  const query = <Row extends object>(text: string) =>
+    queryOnce<Row>(`${coordinator.url}?options=-csearch_path%3Dbank,public`, text)
   await query(`select citus_set_coordinator_host('127.0.0.1', ${coordinator.port})`)
   const workers: CitusNode[] = []
   const addWorker = async (): Promise<void> => {

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { apiKey, type Service, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { apiKey, type Call, client, type Edge, type Service, system } from 'holdfast'
+import { createClient, httpNetwork, nodeWorld, serve } from 'holdfast/node'
 import { z } from 'zod'
 
 /** A principal with a tenant. */
@@ -35,24 +35,29 @@ export interface Answer {
 
 /** A running service. */
 export interface Started extends AsyncDisposable {
+  /** Calls the internal port, over one of the edges in `uses`. */
+  readonly call: Call
   post(path: string, body?: object, tenant?: string): Promise<Answer>
 }
 
-/** Serves a service on the database at `url`, or else on an embedded one. */
+/** Serves a service on the database at `url`. */
 export async function start(
   service: Service,
-  url: string | undefined,
-  environment: Readonly<Record<string, string>> = {},
+  url: string,
+  { environment = {}, uses }: { environment?: Record<string, string>; uses?: readonly Edge[] } = {},
 ): Promise<Started> {
-  const running = await serve(system('shop', { services: [service] }), {
+  const clients = uses === undefined ? [] : [client('test', { uses })]
+  const running = await serve(system('shop', { services: [service], clients }), {
     environment: {
       PORT: '0',
       ...(process.env['TEST_LOGS'] ? {} : { HOLDFAST_LOG_OUTPUT: 'none' }),
-      ...(url === undefined ? {} : { DATABASE_URL: url }),
+      DATABASE_URL: url,
       ...environment,
     },
   })
+  const resolve = (): string => running.services[0]?.origin ?? ''
   return {
+    call: createClient({ world: nodeWorld(httpNetwork()), name: 'test', resolve }),
     async post(path, input = {}, tenant = 'acme') {
       const response = await fetch(`${running.origin}${path}`, {
         method: 'POST',

@@ -17,7 +17,7 @@ export interface ClusterProblem {
 export interface Distribution {
   /** Like `openDatabase`, for a server. The result has `awaitCommits` and `prepareCluster`. */
   open(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>): Database
-  /** Returns the part of a migration that this database can run, with the same positions. */
+  /** Prepares `tx` for a migration, and returns the part of it that can run here, with the same positions. */
   readonly adaptMigration: (tx: Transaction, sql: string) => Promise<string>
   /** Does no I/O. @throws HF_CONFIG_INVALID if the service needs something that a cluster cannot provide. */
   verifyService(service: Service, hasReplicas: boolean): void

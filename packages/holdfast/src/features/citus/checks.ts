@@ -5,12 +5,12 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { ClusterProblem, Database, Transaction } from '../../db/index.ts'
 import type { Service } from '../../model/index.ts'
-import { HAS_CITUS } from './install.ts'
+import { HAS_CITUS, hasCitus } from './install.ts'
 
 const READ = { timeoutMs: 20_000, readOnly: true }
 
-/** Twice the default interval of Citus's recovery. */
-const PREPARED_SECONDS_MAX = 120
+/** A commit takes milliseconds, so an older prepared transaction is waiting for a recovery. */
+const PREPARED_SECONDS_MAX = 10
 
 /** See `Distribution.verifyService`. */
 export function verifyService(service: Service, hasReplicas: boolean): void {
@@ -80,10 +80,10 @@ export async function inspectCluster(
   database: Database,
 ): Promise<readonly ClusterProblem[]> {
   return database.transaction(READ, async (tx) => {
-    const hasCitus = (await tx.query(`select where ${HAS_CITUS}`)).rows.length > 0
-    const [coordinator] = hasCitus ? (await tx.query<Coordinator>(INSPECT_COORDINATOR)).rows : []
+    const isCitus = await hasCitus(tx)
+    const [coordinator] = isCitus ? (await tx.query<Coordinator>(INSPECT_COORDINATOR)).rows : []
     if (coordinator?.isCoordinator !== true) {
-      const detail = hasCitus
+      const detail = isCitus
         ? 'the database URL names a Citus worker'
         : 'the database has no Citus, so migrations skip their calls of its functions'
       return [{ detail, fix: 'Use the database of a Citus coordinator.' }]

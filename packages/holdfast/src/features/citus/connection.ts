@@ -67,7 +67,7 @@ function adapt(connection: Connection): Connection {
         return results
       } catch (error) {
         rewriter.onFailure(sent.slice(all.length))
-        throw withScriptPosition(error, sent[all.length])
+        throw explainInScript(error, sent[all.length])
       } finally {
         let end = 0
         for (const { length } of groups) {
@@ -152,11 +152,15 @@ function splitIntoStatements(script: Statement): Sent[] {
   return parts.map(({ text, start }) => ({ text, before: script.text.slice(0, start) }))
 }
 
-/** Makes an error's position refer to the whole script. PostgreSQL counts characters from 1. */
-function withScriptPosition(error: unknown, failed: Sent | undefined): unknown {
+/** Makes an error's position refer to the whole script, and adds the hint with which Citus explains its limits. */
+function explainInScript(error: unknown, failed: Sent | undefined): unknown {
   if (failed?.before === undefined || !(error instanceof Error)) return error
-  const within = Number(Reflect.get(error, 'position') ?? 1)
-  return Object.assign(error, { position: String(Array.from(failed.before).length + within) })
+  // PostgreSQL counts characters from 1.
+  const { position = 1, hint } = Object(error)
+  return Object.assign(error, {
+    position: String(Array.from(failed.before).length + Number(position)),
+    message: hint === undefined ? error.message : `${error.message}. ${hint}`,
+  })
 }
 
 function assertNoSetConfig(text: string): void {

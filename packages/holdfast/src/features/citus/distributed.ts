@@ -7,7 +7,7 @@ import { inspectCluster, verifyDatabase, verifyService } from './checks.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { withCitusStatements } from './connection.ts'
 import { install } from './install.ts'
-import { skipCitusCalls } from './migrations.ts'
+import { adaptMigration } from './migrations.ts'
 
 const CITUS: Distribution = {
   open(connections, world) {
@@ -20,7 +20,7 @@ const CITUS: Distribution = {
       close: () => barrier.close().finally(closePool),
     })
   },
-  adaptMigration: skipCitusCalls,
+  adaptMigration,
   verifyService,
   verifyDatabase,
   inspect: inspectCluster,

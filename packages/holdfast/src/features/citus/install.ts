@@ -29,6 +29,11 @@ export const TWO_PHASE_SETTING = 'holdfast.two_phase'
 /** A SQL expression that is true if the database has the extension. */
 export const HAS_CITUS = `(to_regclass('pg_catalog.pg_dist_partition') is not null)`
 
+/** Returns true if the database has the extension. */
+export async function hasCitus(tx: Transaction): Promise<boolean> {
+  return (await tx.query(`select where ${HAS_CITUS}`)).rows.length > 0
+}
+
 const AS_OWNER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
 const CREATE_OBJECTS = `
@@ -116,13 +121,9 @@ export async function install(withLock: WithLock): Promise<void> {
 
 /** Returns the tables that still need their trigger. */
 async function createObjects(tx: Transaction): Promise<readonly string[]> {
-  const [found] = (
-    await tx.query<{ hasObjects: boolean; hasCitus: boolean }>(
-      `select to_regclass('hf.two_phase') is not null as "hasObjects", ${HAS_CITUS} as "hasCitus"`,
-    )
-  ).rows
-  if (found?.hasObjects !== true) await tx.script(qualify(CREATE_OBJECTS, tx.schema))
-  const [node] = found?.hasCitus === true ? (await tx.query<NodeRow>(SELECT_NODE)).rows : []
+  const missing = await tx.query(`select where to_regclass('hf.two_phase') is null`)
+  if (missing.rows.length > 0) await tx.script(qualify(CREATE_OBJECTS, tx.schema))
+  const [node] = (await hasCitus(tx)) ? (await tx.query<NodeRow>(SELECT_NODE)).rows : []
   if (node !== undefined) verifyNode(node)
   if (node?.isManaged === false)
     await tx.query(`select citus_add_local_table_to_metadata('hf.two_phase')`)

@@ -1,0 +1,125 @@
+/** Tests what a start and `holdfast doctor` say about a cluster, with the roles that the guide creates. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { command, contract, service, sql, system } from 'holdfast'
+import { distributed } from 'holdfast/citus'
+import { z } from 'zod'
+import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { startCitus } from '../support/citus-cluster.ts'
+import { byTenantKey, Member, start, writeMigrations } from '../support/citus-services.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+
+const bank = contract(
+  'bank',
+  {
+    pay: command({
+      input: z.object({ id: z.string() }),
+      idempotencyKey: ({ id }) => id,
+      http: { route: 'POST /pay' },
+    }),
+  },
+  { principal: Member },
+)
+const migrations = writeMigrations(`
+  create table payment (tenant text, id text);
+  alter table payment enable row level security;
+  create policy tenant on payment using (tenant = current_setting('holdfast.tenant'));
+  grant usage on schema bank to bank_tenant;
+  grant select, insert on payment to bank_tenant;
+  select create_distributed_table('payment', 'tenant')`)
+const bankService = service(bank, distributed(sql({ migrations })), {
+  authenticate: byTenantKey,
+  authorize: { pay: 'authenticated' },
+  tenancy: { role: 'bank_tenant' },
+  handlers: {
+    pay: ({ tx, input }) => tx.defer("insert into payment values ('acme', $1)", [input.id]),
+  },
+})
+
+test('a cluster is set up for a role without special privileges', async (t) => {
+  await using citus = await startCitus({ settings: 'fsync = off\ncitus.recover_2pc_interval = 2s' })
+  const [first, second] = citus.workers
+  assert.ok(first !== undefined && second !== undefined)
+  for (const text of [
+    'create role bank_service login',
+    'create role bank_tenant login',
+    'grant bank_tenant to bank_service',
+    'create schema bank authorization bank_service',
+    'create schema hf_bank authorization bank_service',
+  ])
+    await citus.query(text)
+  const url = citus.coordinator.url.replace('postgres@', 'bank_service@')
+  const doctor = async (): Promise<string> => {
+    const shop = system('shop', { services: [bankService] })
+    const results = await diagnose(shop, { DATABASE_URL: url })
+    const failed = results.filter(({ status }) => status === 'fail')
+    const wanted = results.filter((each) => each.check === 'citus' || failed.includes(each))
+    return wanted.map(({ check, status, detail }) => `${check} ${status}: ${detail}`).join('\n')
+  }
+
+  await t.test('a start names the missing grant', async () => {
+    await assert.rejects(start(bankService, url), {
+      code: 'HF_CONFIG_INVALID',
+      fix: /grant execute on function recover_prepared_transactions\(\) to bank_service/,
+    })
+  })
+
+  await t.test("a start refuses a worker's address", async () => {
+    const environment = { DATABASE_URL_BANK: first.url }
+    await assert.rejects(start(bankService, first.url, { environment }), {
+      message: /a Citus worker/,
+    })
+  })
+
+  await citus.query('grant execute on function recover_prepared_transactions() to bank_service')
+  await using app = await start(bankService, url)
+
+  await t.test('a healthy cluster passes', async () => {
+    assert.match(await doctor(), /^citus pass: [^\n]*$/)
+  })
+
+  await t.test("a lost commit of the tenant role is left to Citus's own recovery", async () => {
+    const fault = citus.inject({ at: /COMMIT PREPARED/, loses: 'request' })
+    assert.equal((await app.post('/pay', { id: 'p1' })).error, 'HF_DB_COMMIT_UNKNOWN unknown')
+    await fault
+    for (let attempt = 1; (await app.post('/pay', { id: 'p1' })).error !== undefined; attempt += 1)
+      assert.ok(attempt < 10)
+    assert.equal((await citus.query('select id from payment')).length, 1)
+  })
+
+  await t.test('doctor reports a worker that is down, and the service still starts', async () => {
+    await second.crash()
+    assert.match(await doctor(), new RegExp(`^citus fail: .*:${second.port} cannot be reached`))
+    await using _other = await start(bankService, url)
+    await second.start()
+    assert.equal((await app.post('/pay', { id: 'p2' })).error, undefined)
+  })
+
+  await t.test('doctor reports a tenant role that differs on a worker', async () => {
+    const alter = (change: string) =>
+      queryOnce(
+        first.url,
+        `set citus.enable_ddl_propagation = off; alter role bank_tenant ${change}`,
+      )
+    await alter('nologin')
+    assert.match(await doctor(), /cannot be reached as bank_tenant/)
+    await alter('login bypassrls')
+    assert.match(await doctor(), /exempts the tenant role bank_tenant/)
+    await alter('nobypassrls')
+  })
+
+  await t.test("doctor reports a worker's settings and an old prepared transaction", async () => {
+    await queryOnce(first.url, 'alter system set max_prepared_transactions = 5')
+    await first.crash()
+    await first.start()
+    await queryOnce(first.url, "begin; prepare transaction 'forgotten'")
+    assert.match(await doctor(), /allows 5 prepared transactions[^;]*$/)
+    await queryOnce(first.url, 'select pg_sleep(10)')
+    assert.match(await doctor(), /has 1 transaction\(s\) that were prepared over 10 seconds ago/)
+  })
+
+  await t.test("a start refuses one of Holdfast's tables in Citus's hands", async () => {
+    await citus.query("select citus_add_local_table_to_metadata('hf_bank.audit')")
+    await assert.rejects(start(bankService, url), { message: /Citus table.*hf_bank\.audit/ })
+  })
+})
