@@ -78,9 +78,10 @@ for (const [how, distribute] of Object.entries({
     try {
       for (const files of [[table], [table, distribute], [table, distribute, CHANGE]]) {
         await pause(500)
-        await using _previous = app
+        const previous = app
         app = await start(release(files), url)
-        await pause(500)
+        await pause(1_000)
+        await previous[Symbol.asyncDispose]()
       }
     } finally {
       load.isOver = true

@@ -7,6 +7,7 @@ import { Client } from 'pg'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'
 import { byTenantKey, Member, start, writeMigrations } from '../support/citus-services.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
 
 const Statements = z.object({ texts: z.array(z.string()) })
 const bank = contract(
@@ -108,13 +109,20 @@ test('the tenant, the timeouts and conflicts cross between the servers', async (
   })
 
   await t.test("a worker's conflict at the commit is retried", async () => {
-    const onWorkers = async (text: string) =>
-      citus.query(`select run_command_on_workers($w$ ${text} $w$)`)
-    await onWorkers('create sequence public.conflicts')
-    await onWorkers(`create function public.conflict() returns trigger language plpgsql security definer as
-      'begin if nextval(''public.conflicts'') = 1 then raise serialization_failure; end if; return null; end'`)
-    await citus.query(`select run_command_on_placements('note', 'create constraint trigger conflict
-      after update on %s initially deferred for each row execute function public.conflict()')`)
+    const shard =
+      "select 'bank.note_' || get_shard_id_for_distribution_column('note', 't1') as name"
+    const [{ name = '' } = {}] = await citus.query<{ name?: string }>(shard)
+    const failOnce = `
+      set citus.enable_ddl_propagation = off; set citus.enable_manual_changes_to_shards = on;
+      create sequence conflicts;
+      create function conflict() returns trigger language plpgsql security definer as $$ begin
+        if nextval('public.conflicts') = 1 then raise serialization_failure; end if;
+        return null;
+      end $$;
+      create constraint trigger conflict after update on ${name} initially deferred
+        for each row execute function conflict()`
+    // Only one worker has the shard.
+    await Promise.any(citus.workers.map((worker) => queryOnce(worker.url, failOnce)))
     attempts = 0
 
     assert.deepEqual((await run('t1', `${lock('own')} returning n`)).body, [{ n: 1 }])

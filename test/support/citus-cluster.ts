@@ -61,6 +61,8 @@ const SETTINGS = `
   wal_level = logical
 `
 
+const PLUGINS = 'output_plugin_libraries'
+
 /** Starts the cluster. With `isDirect`, no proxy precedes the workers, so that no fault can be injected. */
 export async function startCitus({
   bin = process.env['TEST_CITUS_BIN'],
@@ -93,6 +95,13 @@ export async function startCitus({
     stops.defer(() => node.crash().catch(() => undefined))
     await node.start()
     await queryOnce(node.url, 'create extension citus')
+    // Recent versions of PostgreSQL must allow the plugin with which Citus distributes a table concurrently.
+    if (
+      (await queryOnce(node.url, `select from pg_settings where name = '${PLUGINS}'`)).length > 0
+    ) {
+      await queryOnce(node.url, `alter system set ${PLUGINS} = pgoutput, citus`)
+      await queryOnce(node.url, 'select pg_reload_conf()')
+    }
     if (hasProxy) await proxies.listen(node.port, port)
     return node
   }

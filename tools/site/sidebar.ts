@@ -34,7 +34,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Operate: inFolder(
     'operate',
-    'runbooks overrides console observability metrics slos backup-and-restore upgrades shard-moves hot-shards',
+    'runbooks overrides console observability metrics slos backup-and-restore upgrades scaling shard-moves hot-shards',
   ),
 }
 const REFERENCES = inFolder(

@@ -18,11 +18,11 @@ export interface Distribution {
   /** Like `openDatabase`, for a server. The result has `awaitCommits` and `prepareCluster`. */
   open(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>): Database
   /** Prepares `tx` for a migration, and returns the part of it that can run here, with the same positions. */
-  readonly adaptMigration: (tx: Transaction, sql: string) => Promise<string>
-  /** Does no I/O. @throws HF_CONFIG_INVALID if the service needs something that a cluster cannot provide. */
-  verifyService(service: Service, hasReplicas: boolean): void
+  adaptMigration(tx: Transaction, sql: string): Promise<string>
+  /** Runs before the migrations. @throws HF_CONFIG_INVALID if the service needs what a cluster cannot provide. */
+  verifyService(service: Service, database: Database, hasReplicas: boolean): Promise<void>
   /** Runs after the migrations. @throws HF_CONFIG_INVALID */
-  verifyDatabase(service: Service, database: Database): Promise<void>
+  verifyTenantRole(service: Service, database: Database): Promise<void>
   /** Asks every server, and changes nothing. @throws HF_DB_* */
   inspect(service: Service, database: Database): Promise<readonly ClusterProblem[]>
 }

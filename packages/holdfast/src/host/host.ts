@@ -183,7 +183,10 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       checkOverrides(system, options.overrides)
-      distributionOf(service.db)?.verifyService(service, serviceContext.replicas !== undefined)
+      const { database, replicas } = serviceContext
+      const distribution = distributionOf(service.db)
+      if (distribution !== undefined)
+        await distribution.verifyService(service, database, replicas !== undefined)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
       rpcServer.verify()

@@ -35,8 +35,8 @@ export async function readMigrations(service: Service): Promise<readonly Migrati
   try {
     const isExternal = service.db.migratedBy === 'external'
     const files = await readFolder(folderOf(service.name, declared), isExternal)
-    const adapt = distributionOf(service.db)?.adaptMigration
-    return adapt === undefined ? files : files.map((file) => Object.assign({ adapt }, file))
+    const distribution = distributionOf(service.db)
+    return distribution ? files.map((file) => Object.assign({ distribution }, file)) : files
   } catch (cause) {
     if (cause instanceof HoldfastError) throw cause
     const { pathname } = declared

@@ -194,7 +194,7 @@ async function checkCluster(
   database: Database,
 ): Promise<Verdict> {
   try {
-    distribution.verifyService(service, replicaOptionsOf(config, service).size > 0)
+    await distribution.verifyService(service, database, replicaOptionsOf(config, service).size > 0)
   } catch (error) {
     return fromError(error, 'fail')
   }

@@ -37,7 +37,8 @@ export async function runScript(
   const before = await tx.query<{ id: string }>(transactionId)
   await tx.script(lockPolicy(sql))
   try {
-    await tx.script(migration.adapt === undefined ? sql : await migration.adapt(tx, sql))
+    const { distribution } = migration
+    await tx.script(distribution === undefined ? sql : await distribution.adaptMigration(tx, sql))
   } catch (error) {
     throw migrationFailedError(migration, error, step)
   }

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../base/errors/index.ts'
-import type { Transaction } from '../database.ts'
+import type { Distribution } from '../distribution.ts'
 
 /** A migration is one change to a service's schema. */
 export interface Migration {
@@ -24,8 +24,8 @@ export interface Migration {
   readonly isFromDrizzle?: boolean
   /** True if the file is a whole schema, which is replaced when the schema changes. */
   readonly isSchemaDump?: boolean
-  /** Returns what to run instead of `sql`, or of one of its steps (`Distribution.adaptMigration`). */
-  readonly adapt?: (tx: Transaction, sql: string) => Promise<string>
+  /** Present if the service's database is distributed. */
+  readonly distribution?: Pick<Distribution, 'adaptMigration'>
 }
 
 /** The name and contents of a file in the migrations directory. */

@@ -13,7 +13,23 @@ const READ = { timeoutMs: 20_000, readOnly: true }
 const PREPARED_SECONDS_MAX = 10
 
 /** See `Distribution.verifyService`. */
-export function verifyService(service: Service, hasReplicas: boolean): void {
+export async function verifyService(
+  service: Service,
+  database: Database,
+  hasReplicas: boolean,
+): Promise<void> {
+  verifyDeclaration(service, hasReplicas)
+  const isWorker = async (tx: Transaction): Promise<boolean> =>
+    (await hasCitus(tx)) &&
+    (await tx.query('select from pg_dist_local_group where groupid <> 0')).rowCount > 0
+  if (database.isServer !== true || !(await database.transaction(READ, isWorker))) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `the database URL of service '${service.name}' names a Citus worker`,
+    fix: "Use the coordinator's address.",
+  })
+}
+
+function verifyDeclaration(service: Service, hasReplicas: boolean): void {
   const { name, db, streams, projections, followers } = service
   const conflicts = [
     db.sharding !== undefined && "`sharded`, because Holdfast's moves cannot copy Citus tables",
@@ -32,8 +48,8 @@ export function verifyService(service: Service, hasReplicas: boolean): void {
   })
 }
 
-/** See `Distribution.verifyDatabase`. */
-export async function verifyDatabase(
+/** See `Distribution.verifyTenantRole`. */
+export async function verifyTenantRole(
   { name, tenancy }: Service,
   database: Database,
 ): Promise<void> {
@@ -64,14 +80,12 @@ interface Worker {
 
 const INSPECT_COORDINATOR = `
   select current_setting('citus.version') as version, current_setting('max_connections')::int as "connectionsMax",
-    current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers",
-    (select groupid = 0 from pg_dist_local_group) as "isCoordinator"`
+    current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers"`
 
 interface Coordinator {
   readonly version: string
   readonly connectionsMax: number
   readonly neverRecovers: boolean
-  readonly isCoordinator: boolean
 }
 
 /** See `Distribution.inspect`. */
@@ -80,12 +94,11 @@ export async function inspectCluster(
   database: Database,
 ): Promise<readonly ClusterProblem[]> {
   return database.transaction(READ, async (tx) => {
-    const isCitus = await hasCitus(tx)
-    const [coordinator] = isCitus ? (await tx.query<Coordinator>(INSPECT_COORDINATOR)).rows : []
-    if (coordinator?.isCoordinator !== true) {
-      const detail = isCitus
-        ? 'the database URL names a Citus worker'
-        : 'the database has no Citus, so migrations skip their calls of its functions'
+    const [coordinator] = (await hasCitus(tx))
+      ? (await tx.query<Coordinator>(INSPECT_COORDINATOR)).rows
+      : []
+    if (coordinator === undefined) {
+      const detail = 'the database has no Citus, so migrations skip their calls of its functions'
       return [{ detail, fix: 'Use the database of a Citus coordinator.' }]
     }
     const problems = await inspectWorkers(tx, coordinator)

@@ -3,7 +3,7 @@
  */
 import { type Distribution, openDatabase } from '../../db/index.ts'
 import type { DatabaseDeclaration } from '../../model/index.ts'
-import { inspectCluster, verifyDatabase, verifyService } from './checks.ts'
+import { inspectCluster, verifyTenantRole, verifyService } from './checks.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { withCitusStatements } from './connection.ts'
 import { install } from './install.ts'
@@ -22,7 +22,7 @@ const CITUS: Distribution = {
   },
   adaptMigration,
   verifyService,
-  verifyDatabase,
+  verifyTenantRole,
   inspect: inspectCluster,
 }
 

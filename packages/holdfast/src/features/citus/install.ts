@@ -77,14 +77,12 @@ const CREATE_OBJECTS = `
   end $$`
 
 const SELECT_NODE = `
-  select (select groupid = 0 from pg_dist_local_group) as "isCoordinator",
-    exists (select from pg_dist_node where groupid = 0) as "isRegistered",
+  select exists (select from pg_dist_node where groupid = 0) as "isRegistered",
     exists (select from pg_dist_partition where logicalrelid = to_regclass('hf.two_phase')) as "isManaged",
     (select proowner::regrole::text from pg_proc where oid = to_regproc('hf.finish_commits')
       and not has_function_privilege(proowner, 'pg_catalog.recover_prepared_transactions()', 'execute')) as "unprivileged"`
 
 interface NodeRow {
-  readonly isCoordinator: boolean
   readonly isRegistered: boolean
   readonly isManaged: boolean
   /** The owner of `hf.finish_commits`, if it may not run the recovery. */
@@ -103,7 +101,7 @@ const TRIGGER_LOCK = { timeoutMs: 200, attemptsMax: 600 }
 /**
  * Creates what is missing. It runs after Holdfast's migrations and before the service's.
  *
- * @throws HF_CONFIG_INVALID if the server is a worker, or if the cluster lacks a step of its setup.
+ * @throws HF_CONFIG_INVALID if the cluster lacks a step of its setup.
  */
 export async function install(withLock: WithLock): Promise<void> {
   for (const table of await withLock(createObjects)) {
@@ -131,12 +129,10 @@ async function createObjects(tx: Transaction): Promise<readonly string[]> {
   return rows.map(({ name }) => name)
 }
 
-function verifyNode({ isCoordinator, isRegistered, unprivileged }: NodeRow): void {
+function verifyNode({ isRegistered, unprivileged }: NodeRow): void {
   const refuse = (detail: string, fix: string): never => {
     throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
   }
-  if (!isCoordinator)
-    refuse('the database URL names a Citus worker', "Use the coordinator's address.")
   if (!isRegistered)
     refuse(
       "the Citus coordinator is not in its cluster's metadata, which two-phase commit needs",
