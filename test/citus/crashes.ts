@@ -49,6 +49,7 @@ const database = distributed(
       grant usage on schema bank to bank_tenant;
       create table payment (tenant text, id int, step int default 0);
       create index on payment (tenant, id);
+      alter table payment replica identity full;
       create table effect (tenant text, id int, kind text, has_found boolean);
       create table receipt (id int);
       select create_distributed_table('payment', 'tenant');
@@ -199,7 +200,7 @@ function listFaults(citus: CitusCluster, crashes: number): readonly (() => Promi
   }
   const grow = async (): Promise<void> => {
     await citus.addWorker()
-    await citus.query("select rebalance_table_shards(shard_transfer_mode => 'block_writes')")
+    await citus.query("select rebalance_table_shards(shard_transfer_mode => 'force_logical')")
     const shards = `select shardid from citus_shards where nodeport = ${citus.workers.at(-1)?.port}`
     assert.ok((await citus.query(shards)).length > 0, 'the new worker has no shard')
   }

@@ -3,6 +3,7 @@ do $$ begin
 exception when duplicate_object or unique_violation then null;
 end $$;
 grant citus_tenant to current_user;
+do $$ begin execute format('grant usage on schema %I to citus_tenant', current_schema()); end $$;
 
 create table currency (code text primary key);
 create table payment (
