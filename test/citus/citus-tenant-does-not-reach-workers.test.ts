@@ -98,7 +98,8 @@ test('the tenant, the timeouts and conflicts cross between the servers', async (
 
   const other = new Client({ connectionString: url })
   await other.connect()
-  await using _ = { [Symbol.asyncDispose]: () => other.end() }
+  await using cleanup = new AsyncDisposableStack()
+  cleanup.defer(() => other.end())
   const lock = (id: string) => `update bank.note set n = n + 1 where tenant = 't1' and id = '${id}'`
 
   await t.test('a wait for a lock on a worker ends at the lock timeout', async () => {

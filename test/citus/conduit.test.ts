@@ -38,7 +38,8 @@ test("Conduit's feed follows its authors on Citus", async () => {
       DATABASE_URL_FEED: url,
     },
   })
-  await using _running = { [Symbol.asyncDispose]: () => running.drain() }
+  await using cleanup = new AsyncDisposableStack()
+  cleanup.defer(() => running.drain())
   const request = (token: string, route: string, json?: object): Promise<Response> => {
     const [method = '', path] = route.split(' ')
     const headers = new Headers({ 'content-type': 'application/json' })

@@ -174,8 +174,12 @@ async function pay(
   wait: () => Promise<void>,
 ): Promise<boolean> {
   let attempts = 1
-  for (; (await app.post('/pay', { id }, tenantOf(id))).error !== undefined; attempts += 1)
+  for (; ; attempts += 1) {
+    const { status, error } = await app.post('/pay', { id }, tenantOf(id))
+    if (error === undefined) break
+    assert.notEqual(status, 500, `a client would not retry ${error}`)
     await wait()
+  }
   if (attempts === 1) return true
   const row = `select id from payment where tenant = '${tenantOf(id)}' and id = ${id}`
   // A server may have crashed again.

@@ -57,10 +57,11 @@ const ANY_COMMIT = /COMMIT(\0| PREPARED)/
 
 test("the application's own transactions are atomic", async (t) => {
   await using citus = await startCitus({ settings: 'fsync = off\ncitus.recover_2pc_interval = -1' })
-  await using _app = await start(bankService, citus.coordinator.url)
+  await using cleanup = new AsyncDisposableStack()
+  cleanup.use(await start(bankService, citus.coordinator.url))
   const client = new Client({ connectionString: citus.coordinator.url })
   await client.connect()
-  await using _client = { [Symbol.asyncDispose]: () => client.end() }
+  cleanup.defer(() => client.end())
   await client.query('set search_path = bank')
   const tx = fromPg(client)
   const pay = (id: string) => client.query("insert into payment values ('acme', $1)", [id])

@@ -5,7 +5,7 @@ import { command, contract, service, sql, system } from 'holdfast'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
-import { startCitus } from '../support/citus-cluster.ts'
+import { type CitusNode, startCitus } from '../support/citus-cluster.ts'
 import { byTenantKey, Member, start, writeMigrations } from '../support/citus-services.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 
@@ -35,6 +35,11 @@ const bankService = service(bank, distributed(sql({ migrations })), {
     pay: ({ tx, input }) => tx.defer("insert into payment values ('acme', $1)", [input.id]),
   },
 })
+
+function alterTenantRole(worker: CitusNode, change: string): Promise<unknown> {
+  const text = `set citus.enable_ddl_propagation = off; alter role bank_tenant ${change}`
+  return queryOnce(worker.url, text)
+}
 
 test('a cluster is set up for a role without special privileges', async (t) => {
   await using citus = await startCitus({ settings: 'fsync = off\ncitus.recover_2pc_interval = 2s' })
@@ -90,22 +95,18 @@ test('a cluster is set up for a role without special privileges', async (t) => {
   await t.test('doctor reports a worker that is down, and the service still starts', async () => {
     await second.crash()
     assert.match(await doctor(), new RegExp(`^citus fail: .*:${second.port} cannot be reached`))
-    await using _other = await start(bankService, url)
+    await using other = await start(bankService, url)
     await second.start()
+    assert.equal((await other.post('/pay', { id: 'p3' })).error, undefined)
     assert.equal((await app.post('/pay', { id: 'p2' })).error, undefined)
   })
 
   await t.test('doctor reports a tenant role that differs on a worker', async () => {
-    const alter = (change: string) =>
-      queryOnce(
-        first.url,
-        `set citus.enable_ddl_propagation = off; alter role bank_tenant ${change}`,
-      )
-    await alter('nologin')
+    await alterTenantRole(first, 'nologin')
     assert.match(await doctor(), /cannot be reached as bank_tenant/)
-    await alter('login bypassrls')
+    await alterTenantRole(first, 'login bypassrls')
     assert.match(await doctor(), /exempts the tenant role bank_tenant/)
-    await alter('nobypassrls')
+    await alterTenantRole(first, 'nobypassrls')
   })
 
   await t.test("doctor reports a worker's settings and an old prepared transaction", async () => {

@@ -19,14 +19,16 @@ export async function verifyService(
   hasReplicas: boolean,
 ): Promise<void> {
   verifyDeclaration(service, hasReplicas)
-  const isWorker = async (tx: Transaction): Promise<boolean> =>
-    (await hasCitus(tx)) &&
-    (await tx.query('select from pg_dist_local_group where groupid <> 0')).rowCount > 0
   if (database.isServer !== true || !(await database.transaction(READ, isWorker))) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the database URL of service '${service.name}' names a Citus worker`,
     fix: "Use the coordinator's address.",
   })
+}
+
+async function isWorker(tx: Transaction): Promise<boolean> {
+  if (!(await hasCitus(tx))) return false
+  return (await tx.query('select from pg_dist_local_group where groupid <> 0')).rowCount > 0
 }
 
 function verifyDeclaration(service: Service, hasReplicas: boolean): void {

@@ -18,6 +18,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { sleep, type World } from '../../base/world/index.ts'
 import { type ConnectionPool, databaseError, PooledConnection } from '../../db/index.ts'
+import { markLostWorker } from './connection.ts'
 import { UNFINISHED_SQLSTATE } from './install.ts'
 
 /** `hf.finish_commits` gives up after about a second, unless a worker does not answer at all. */
@@ -85,7 +86,7 @@ export class CommitBarrier {
 }
 
 function explain(cause: unknown): never {
-  if (Object(cause).code !== UNFINISHED_SQLSTATE) throw databaseError(cause)
+  if (Object(cause).code !== UNFINISHED_SQLSTATE) throw databaseError(markLostWorker(cause))
   throw new HoldfastError('HF_DB_UNREACHABLE', {
     detail: String(Object(cause).message),
     fix: 'Start that worker. The work continues by itself, and `holdfast doctor` lists what is left.',

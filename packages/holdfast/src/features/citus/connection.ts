@@ -67,7 +67,8 @@ function adapt(connection: Connection): Connection {
         return results
       } catch (error) {
         rewriter.onFailure(sent.slice(all.length))
-        throw explainInScript(error, sent[all.length])
+        const failed = sent[all.length]
+        throw failed?.params === undefined ? explainInScript(error, failed) : markLostWorker(error)
       } finally {
         let end = 0
         for (const { length } of groups) {
@@ -161,6 +162,17 @@ function explainInScript(error: unknown, failed: Sent | undefined): unknown {
     position: String(Array.from(failed.before).length + Number(position)),
     message: hint === undefined ? error.message : `${error.message}. ${hint}`,
   })
+}
+
+/** The routines of Citus that report a broken connection to a worker as internal_error. */
+const LOST_WORKER =
+  /^(?:ReportResultError|CheckRemoteTransactionsHealth|FinishRemoteTransactionPrepare)$/
+
+/** Gives such an error the SQLSTATE connection_failure, so that it counts as an outage and is retried. */
+export function markLostWorker(error: unknown): unknown {
+  const { code, routine } = Object(error)
+  const isLost = code === 'XX000' && LOST_WORKER.test(routine)
+  return isLost ? Object.assign(Object(error), { code: '08006' }) : error
 }
 
 function assertNoSetConfig(text: string): void {

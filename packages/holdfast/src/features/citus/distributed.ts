@@ -17,7 +17,7 @@ const CITUS: Distribution = {
     return Object.assign(database, {
       awaitCommits: () => barrier.wait(),
       prepareCluster: install,
-      close: () => barrier.close().finally(closePool),
+      close: async () => void (await Promise.all([barrier.close(), closePool()])),
     })
   },
   adaptMigration,
