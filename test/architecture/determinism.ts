@@ -71,7 +71,7 @@ export const timeAndRandomnessComeFromWorld: Rule = {
 }
 
 /** The folders whose tests are about real time and real sockets, or about replacing them. */
-const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/conformance', `${DEV}/sim`]
+const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/citus', 'test/conformance', `${DEV}/sim`]
 
 /**
  * Other tests use no real timers or sockets, unless they reproduce a bug in a `regressions` folder.

@@ -50,6 +50,8 @@ const bankService = service(bank, distributed(sql({ migrations })), {
   },
 })
 
+const UPDATE = "update bank.note set n = n + 1 where tenant = 't1' and id = 'own'"
+
 test('the tenant, the timeouts and conflicts cross between the servers', async (t) => {
   await using citus = await startCitus()
   const { url } = citus.coordinator
@@ -100,12 +102,11 @@ test('the tenant, the timeouts and conflicts cross between the servers', async (
   await other.connect()
   await using cleanup = new AsyncDisposableStack()
   cleanup.defer(() => other.end())
-  const lock = (id: string) => `update bank.note set n = n + 1 where tenant = 't1' and id = '${id}'`
 
   await t.test('a wait for a lock on a worker ends at the lock timeout', async () => {
     await other.query('begin')
-    await other.query(lock('own'))
-    assert.equal((await run('t1', lock('own'))).error, 'HF_DB_LOCK_TIMEOUT none')
+    await other.query(UPDATE)
+    assert.equal((await run('t1', UPDATE)).error, 'HF_DB_LOCK_TIMEOUT none')
     await other.query('rollback')
   })
 
@@ -126,7 +127,7 @@ test('the tenant, the timeouts and conflicts cross between the servers', async (
     await Promise.any(citus.workers.map((worker) => queryOnce(worker.url, failOnce)))
     attempts = 0
 
-    assert.deepEqual((await run('t1', `${lock('own')} returning n`)).body, [{ n: 1 }])
+    assert.deepEqual((await run('t1', `${UPDATE} returning n`)).body, [{ n: 1 }])
     assert.equal(attempts, 2)
   })
 })

@@ -22,7 +22,7 @@ import { borrowPool } from './borrowed-pool.ts'
 import { checkOverrides, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
 import type { Use } from '../model/index.ts'
-import { distributionOf, type MigrateResult } from '../db/index.ts'
+import type { MigrateResult } from '../db/index.ts'
 import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
 import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
@@ -183,10 +183,6 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       checkOverrides(system, options.overrides)
-      const { database, replicas } = serviceContext
-      const distribution = distributionOf(service.db)
-      if (distribution !== undefined)
-        await distribution.verifyService(service, database, replicas !== undefined)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
       rpcServer.verify()

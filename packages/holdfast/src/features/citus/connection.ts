@@ -97,8 +97,6 @@ class Rewriter {
   /** Returns what to send for each statement. The last of each group has that statement's result. */
   rewrite(statements: readonly Statement[]): readonly (readonly Sent[])[] {
     const groups = statements.map((each) => this.#rewrite(each))
-    const isWrite = ({ text, isStandalone }: Statement): boolean =>
-      isStandalone !== true && /\b(?:insert|update|delete)\b/.test(text)
     if (this.#access === 'none' && statements.some(isWrite)) groups[0]?.unshift(SKIP_TWO_PHASE)
     return groups
   }
@@ -140,11 +138,17 @@ class Rewriter {
   }
 }
 
+function isWrite({ text, isStandalone }: Statement): boolean {
+  return isStandalone !== true && /\b(?:insert|update|delete)\b/.test(text)
+}
+
 /** SET takes no parameters. The result is ASCII, and means the same under every setting and encoding. */
 function toLiteral(value: string): string {
-  const escape = (character: string): string =>
-    `\\U${(character.codePointAt(0) ?? 0).toString(16).padStart(8, '0')}`
-  return `E'${value.replaceAll(/[^\w-]/gu, escape)}'`
+  return `E'${value.replaceAll(/[^\w-]/gu, toEscape)}'`
+}
+
+function toEscape(character: string): string {
+  return `\\U${(character.codePointAt(0) ?? 0).toString(16).padStart(8, '0')}`
 }
 
 function splitIntoStatements(script: Statement): Sent[] {

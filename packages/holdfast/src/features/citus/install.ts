@@ -130,9 +130,6 @@ async function createObjects(tx: Transaction): Promise<readonly string[]> {
 }
 
 function verifyNode({ isRegistered, unprivileged }: NodeRow): void {
-  const refuse = (detail: string, fix: string): never => {
-    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
-  }
   if (!isRegistered)
     refuse(
       "the Citus coordinator is not in its cluster's metadata, which two-phase commit needs",
@@ -143,6 +140,10 @@ function verifyNode({ isRegistered, unprivileged }: NodeRow): void {
       `the role ${unprivileged} may not finish the commits of Citus`,
       `As a superuser, run: grant execute on function recover_prepared_transactions() to ${unprivileged}`,
     )
+}
+
+function refuse(detail: string, fix: string): never {
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
 }
 
 function createTrigger(tx: Transaction, table: string): Promise<void> {
