@@ -18,9 +18,10 @@ const SAMPLE_MS = 1_200
 const SINGLE_CALLER_MS = 150
 
 const COUNT_EFFECTS = `
-  with movement (id, cents) as (select source, -cents from transfer union all select target, cents from transfer)
-  select (select count(*)::int from transfer) as transfers, count(*)::int as "wrongBalances"
-  from account left join (select id, sum(cents) from movement group by id) as moved using (id)
+  with movement (id, cents) as materialized (select source, -cents from transfer union all select target, cents from transfer),
+    balances as materialized (select id, balance from account)
+  select (select count(*)::int / 2 from movement) as transfers, count(*)::int as "wrongBalances"
+  from balances left join (select id, sum(cents) from movement group by id) as moved using (id)
   where balance <> ${INITIAL_BALANCE} + coalesce(sum, 0)`
 
 /** The server that a subject runs. */
