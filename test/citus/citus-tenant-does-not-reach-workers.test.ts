@@ -106,8 +106,9 @@ test('the tenant, the timeouts and conflicts cross between the servers', async (
   await t.test('a wait for a lock on a worker ends at the lock timeout', async () => {
     await other.query('begin')
     await other.query(UPDATE)
-    assert.equal((await run('t1', UPDATE)).error, 'HF_DB_LOCK_TIMEOUT none')
+    const { error } = await run('t1', UPDATE)
     await other.query('rollback')
+    assert.equal(error, 'HF_DB_LOCK_TIMEOUT none')
   })
 
   await t.test("a worker's conflict at the commit is retried", async () => {
