@@ -76,6 +76,11 @@ test('a cluster is set up for a role without special privileges', async (t) => {
     })
   })
 
+  await t.test('a start refuses a setting with which a SELECT would lose its tenant', async () => {
+    const unsafe = `${url}?options=-ccitus.select_opens_transaction_block%3Doff`
+    await assert.rejects(start(bankService, unsafe), { message: /select_opens_transaction_block/ })
+  })
+
   await citus.query('grant execute on function recover_prepared_transactions() to bank_service')
   await using app = await start(bankService, url)
 

@@ -19,16 +19,26 @@ export async function verifyService(
   hasReplicas: boolean,
 ): Promise<void> {
   verifyDeclaration(service, hasReplicas)
-  if (database.isServer !== true || !(await database.transaction(READ, isWorker))) return
-  throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the database URL of service '${service.name}' names a Citus worker`,
-    fix: "Use the coordinator's address.",
-  })
+  if (database.isServer !== true) return
+  const problem = await database.transaction(READ, findServerProblem)
+  if (problem === undefined) return
+  const detail = `service '${service.name}': ${problem.detail}`
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: problem.fix })
 }
 
-async function isWorker(tx: Transaction): Promise<boolean> {
-  if (!(await hasCitus(tx))) return false
-  return (await tx.query('select from pg_dist_local_group where groupid <> 0')).rowCount > 0
+async function findServerProblem(tx: Transaction): Promise<ClusterProblem | undefined> {
+  const server = await readServer(tx)
+  if (server?.isWorker === true)
+    return {
+      detail: 'the database URL names a Citus worker',
+      fix: "Use the coordinator's address.",
+    }
+  if (server?.readsInTransaction !== false) return undefined
+  return {
+    detail:
+      'citus.select_opens_transaction_block is off, so a SELECT would reach a worker without its tenant and timeouts',
+    fix: 'Reset that setting for the server and the role.',
+  }
 }
 
 function verifyDeclaration(service: Service, hasReplicas: boolean): void {
@@ -80,14 +90,23 @@ interface Worker {
   readonly old: number
 }
 
-const INSPECT_COORDINATOR = `
+const INSPECT_SERVER = `
   select current_setting('citus.version') as version, current_setting('max_connections')::int as "connectionsMax",
-    current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers"`
+    current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers",
+    current_setting('citus.select_opens_transaction_block')::boolean as "readsInTransaction",
+    (select groupid <> 0 from pg_dist_local_group) as "isWorker"`
 
-interface Coordinator {
+interface Server {
   readonly version: string
   readonly connectionsMax: number
   readonly neverRecovers: boolean
+  readonly readsInTransaction: boolean
+  readonly isWorker: boolean
+}
+
+/** Describes the connected server, if it has Citus. */
+async function readServer(tx: Transaction): Promise<Server | undefined> {
+  return (await hasCitus(tx)) ? (await tx.query<Server>(INSPECT_SERVER)).rows[0] : undefined
 }
 
 /** See `Distribution.inspect`. */
@@ -96,9 +115,7 @@ export async function inspectCluster(
   database: Database,
 ): Promise<readonly ClusterProblem[]> {
   return database.transaction(READ, async (tx) => {
-    const [coordinator] = (await hasCitus(tx))
-      ? (await tx.query<Coordinator>(INSPECT_COORDINATOR)).rows
-      : []
+    const coordinator = await readServer(tx)
     if (coordinator === undefined) {
       const detail = 'the database has no Citus, so migrations skip their calls of its functions'
       return [{ detail, fix: 'Use the database of a Citus coordinator.' }]
@@ -119,7 +136,7 @@ export async function inspectCluster(
 
 async function inspectWorkers(
   tx: Transaction,
-  coordinator: Coordinator,
+  coordinator: Server,
   tenantRole?: string,
 ): Promise<ClusterProblem[]> {
   const { rows } = await tx.query<{ node: string; role: string; success: boolean; result: string }>(

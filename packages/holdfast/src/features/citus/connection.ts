@@ -24,8 +24,7 @@ import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/index.ts'
 import type { Rows } from '../../model/index.ts'
 import { TWO_PHASE_SETTING } from './install.ts'
 
-/** Without the second setting, a SELECT would reach a worker outside a transaction. */
-const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'; set local citus.select_opens_transaction_block = on`
+const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'`
 
 const prepared = (text: string): Statement => ({ text, params: [], isPlannedOnce: true })
 
