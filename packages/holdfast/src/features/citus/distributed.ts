@@ -34,7 +34,7 @@ const CITUS: Distribution = {
  *   confirm the second phase, the transaction fails with HF_DB_COMMIT_UNKNOWN (effect unknown).
  * - A replayed response, a subscriber, a job and a workflow step wait until the workers have finished
  *   all earlier commits. While a worker with such a commit is down, a replay fails with
- *   HF_DB_UNREACHABLE after 2 seconds, and background work pauses.
+ *   HF_DB_UNREACHABLE or HF_DB_TIMEOUT within 4 seconds, and background work pauses.
  * - The tenant and the timeouts apply on the workers too.
  * - Without Citus, as on the embedded database and in the simulator, the tables stay ordinary ones:
  *   a migration skips its calls of Citus's functions.
