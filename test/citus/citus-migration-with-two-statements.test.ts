@@ -57,6 +57,20 @@ test('files with several statements are applied, or name the line that has faile
   await assert.rejects(citus.query('select d from payment'), /column "d" does not exist/)
 })
 
+test('the release before the declaration still starts, until a table is distributed', async () => {
+  await using citus = await startCitus()
+  const startOnce = async (...args: Parameters<typeof release>): Promise<void> =>
+    (await start(release(...args), citus.coordinator.url))[Symbol.asyncDispose]()
+
+  await startOnce([CREATE])
+  await startOnce([CREATE], { isDeclared: false })
+  await startOnce([CREATE, DISTRIBUTE])
+
+  await assert.rejects(startOnce([CREATE], { isDeclared: false }), {
+    message: /1 writable Citus table/,
+  })
+})
+
 for (const [how, distribute] of Object.entries({
   'in one transaction': DISTRIBUTE,
   concurrently: `-- holdfast:no-transaction\nselect create_distributed_table_concurrently('payment', 'tenant')`,

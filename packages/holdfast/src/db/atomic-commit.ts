@@ -88,15 +88,20 @@ const LINK = `
   select refobjid, ev_class from pg_rewrite w join pg_class c on c.oid = ev_class and relkind <> 'm'
     join pg_depend on classid = 'pg_rewrite'::regclass and objid = w.oid and refclassid = 'pg_class'::regclass`
 
-/** Two-phase commit covers the application's tables, if Citus manages `hf.two_phase` (`features/citus`). */
-const IS_UNPROTECTED = `
-  logicalrelid::oid in (select oid from pg_class where relnamespace = to_regnamespace($1) and relname <> 'two_phase')
-  or not exists (select from pg_catalog.pg_dist_partition where logicalrelid = to_regclass('hf.two_phase'))`
+/** `hf.two_phase` is always empty (`features/citus`), and must not keep an earlier release from starting. */
+const CITUS_TABLES = `
+  select c.oid from pg_catalog.pg_dist_partition join pg_class c on c.oid = logicalrelid
+  where not (relname = 'two_phase' and relnamespace::regnamespace::text ~ '^hf(_|$)')`
+
+/** If Citus manages that table, two-phase commit covers all of the application's. */
+const UNPROTECTED_TABLES = `${CITUS_TABLES} and (relnamespace = to_regnamespace($1)
+  or not exists (select from pg_catalog.pg_dist_partition where logicalrelid = to_regclass('hf.two_phase')))`
 
 function selectWritable(wrapper: string | null, isDistributed: boolean): string {
+  const citusTables = isDistributed ? UNPROTECTED_TABLES : CITUS_TABLES
   const tables =
     wrapper === null
-      ? `select logicalrelid::oid from pg_catalog.pg_dist_partition${isDistributed ? ` where ${IS_UNPROTECTED}` : ''}`
+      ? citusTables
       : `select ftrelid from pg_foreign_table join pg_foreign_server s on s.oid = ftserver where srvfdw = ${wrapper}`
   // The updatability test locks the table, so it comes after the test of the privileges.
   return `
