@@ -71,6 +71,19 @@ test('the release before the declaration still starts, until a table is distribu
   })
 })
 
+test('an existing service cannot be declared and distributed by one release', async () => {
+  await using citus = await startCitus()
+  const { url } = citus.coordinator
+  await using previous = await start(release([CREATE], { isDeclared: false }), url)
+
+  for (let attempt = 0; attempt < 2; attempt += 1)
+    await assert.rejects(start(release([CREATE, DISTRIBUTE]), url), {
+      fix: /Deploy the declaration without that migration first/,
+    })
+
+  assert.equal((await previous.post('/pay', { id: 1 })).error, undefined)
+})
+
 for (const [how, distribute] of Object.entries({
   'in one transaction': DISTRIBUTE,
   concurrently: `-- holdfast:no-transaction\nselect create_distributed_table_concurrently('payment', 'tenant')`,

@@ -116,10 +116,11 @@ test('a cluster is set up for a role without special privileges', async (t) => {
 
   await t.test("doctor reports a worker's settings and an old prepared transaction", async () => {
     await queryOnce(first.url, 'alter system set max_prepared_transactions = 5')
+    await queryOnce(first.url, 'alter system set wal_level = replica')
     await first.crash()
     await first.start()
     await queryOnce(first.url, "begin; prepare transaction 'forgotten'")
-    assert.match(await doctor(), /allows 5 prepared transactions[^;]*$/)
+    assert.match(await doctor(), /allows 5 prepared transactions[^;]*; [^;]* blocking writes[^;]*$/)
     await queryOnce(first.url, 'select pg_sleep(10)')
     assert.match(await doctor(), /has 1 transaction\(s\) that were prepared over 10 seconds ago/)
   })

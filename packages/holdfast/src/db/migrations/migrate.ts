@@ -127,7 +127,7 @@ export async function migrate(
   const available = sortMigrations(migrations)
   const existing = filesUpTo(available, baseline)
   const framework = await new FrameworkUpgrade(database, withLock, timeoutMs).run(features)
-  if (database.prepareCluster !== undefined) await database.prepareCluster(withLock)
+  if (database.prepareCluster !== undefined) await database.prepareCluster(withLock, available)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
     applied: toSteps('hf', framework.applied),
     adopted: [],

@@ -79,6 +79,7 @@ const INSPECT_WORKER = `
   select json_build_object(
     'version', current_setting('citus.version'),
     'mayPrepare', current_setting('max_prepared_transactions')::int,
+    'isLogical', current_setting('wal_level') = 'logical',
     'isExempt', (select rolsuper or rolbypassrls from pg_roles where rolname = current_user),
     'old', (select count(*) from pg_prepared_xacts
       where database = current_database() and prepared < now() - make_interval(secs => ${PREPARED_SECONDS_MAX})))`
@@ -86,6 +87,7 @@ const INSPECT_WORKER = `
 interface Worker {
   readonly version: string
   readonly mayPrepare: number
+  readonly isLogical: boolean
   readonly isExempt: boolean
   readonly old: number
 }
@@ -153,7 +155,7 @@ async function inspectWorkers(
         `cannot be reached as ${role}`,
         'Start it. If it runs, give that role LOGIN, admit it in pg_hba.conf, and put its password in pg_dist_authinfo.',
       )
-    const { version, mayPrepare, isExempt, old }: Worker = JSON.parse(result)
+    const { version, mayPrepare, isLogical, isExempt, old }: Worker = JSON.parse(result)
     return [
       version !== coordinator.version &&
         problem(`runs Citus ${version}, not ${coordinator.version}`, 'Finish the upgrade.'),
@@ -161,6 +163,11 @@ async function inspectWorkers(
         problem(
           `allows ${mayPrepare} prepared transactions, but the coordinator has ${coordinator.connectionsMax} connections`,
           'Raise max_prepared_transactions on it.',
+        ),
+      !isLogical &&
+        problem(
+          'can move shards only by blocking writes, which can lose a commit that is still unfinished',
+          'Set wal_level = logical on it.',
         ),
       role === tenantRole &&
         isExempt &&

@@ -34,6 +34,8 @@ export async function hasCitus(tx: Transaction): Promise<boolean> {
   return (await tx.query(`select where ${HAS_CITUS}`)).rows.length > 0
 }
 
+const DISTRIBUTES = /\b(?:create_(?:distributed|reference)_table|citus_schema_distribute)/i
+
 const AS_OWNER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
 const CREATE_OBJECTS = `
@@ -101,10 +103,14 @@ const TRIGGER_LOCK = { timeoutMs: 200, attemptsMax: 600 }
 /**
  * Creates what is missing. It runs after Holdfast's migrations and before the service's.
  *
- * @throws HF_CONFIG_INVALID if the cluster lacks a step of its setup.
+ * @throws HF_CONFIG_INVALID if the cluster lacks a step of its setup, or if the release that declares
+ *   an existing service as distributed also distributes its tables.
  */
-export async function install(withLock: WithLock): Promise<void> {
-  for (const table of await withLock(createObjects)) {
+export async function install(
+  withLock: WithLock,
+  migrations: readonly { readonly sql: string }[],
+): Promise<void> {
+  for (const table of await withLock((tx) => createObjects(tx, migrations))) {
     for (let attempts = 1; ; attempts += 1) {
       try {
         await withLock((tx) => createTrigger(tx, table))
@@ -118,15 +124,37 @@ export async function install(withLock: WithLock): Promise<void> {
 }
 
 /** Returns the tables that still need their trigger. */
-async function createObjects(tx: Transaction): Promise<readonly string[]> {
+async function createObjects(
+  tx: Transaction,
+  migrations: readonly { readonly sql: string }[],
+): Promise<readonly string[]> {
   const missing = await tx.query(`select where to_regclass('hf.two_phase') is null`)
-  if (missing.rows.length > 0) await tx.script(qualify(CREATE_OBJECTS, tx.schema))
+  if (missing.rows.length > 0) {
+    await verifyDeclaredFirst(tx, migrations)
+    await tx.script(qualify(CREATE_OBJECTS, tx.schema))
+  }
   const [node] = (await hasCitus(tx)) ? (await tx.query<NodeRow>(SELECT_NODE)).rows : []
   if (node !== undefined) verifyNode(node)
   if (node?.isManaged === false)
     await tx.query(`select citus_add_local_table_to_metadata('hf.two_phase')`)
   const { rows } = await tx.query<{ name: string }>(SELECT_WITHOUT_TRIGGER, [tx.schema])
   return rows.map(({ name }) => name)
+}
+
+/** The instances of the previous release would neither wait for the workers nor send them their tenant. */
+async function verifyDeclaredFirst(
+  tx: Transaction,
+  migrations: readonly { readonly sql: string }[],
+): Promise<void> {
+  const { rowCount: applied } = await tx.query(
+    `select from hf.migration where scope = 'service' and ${HAS_CITUS}`,
+  )
+  if (applied === 0 || !migrations.slice(applied).some(({ sql }) => DISTRIBUTES.test(sql))) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      'this release both declares an existing service as distributed and distributes its tables',
+    fix: 'Deploy the declaration without that migration first, and add the migration once no older instance is running.',
+  })
 }
 
 function verifyNode({ isRegistered, unprivileged }: NodeRow): void {
