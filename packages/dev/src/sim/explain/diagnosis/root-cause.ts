@@ -86,7 +86,10 @@ export function diagnose({
   if (violation === undefined) return { text: NO_CAUSE, places: [] }
   const stated = findStatedPlace(violation, steps)
   if (stated !== undefined) return stated
-  const [subject = ''] = violation.check.split(/ (?:keeps|leaves|gives) /, 1)
+  const [subject = ''] = violation.check.split(/ (?:keeps|leaves|gives|splits) /, 1)
+  // The operation has only started the workflow, and the violation says what is left.
+  if (violation.kind === 'comparison' && violation.check.endsWith(' compensated'))
+    return { text: `Look at the compensations of the workflow that ${subject} starts.`, places: [] }
   if (violation.kind === 'comparison' && passing === undefined)
     return lookAt(`${subject}, and the rows below`, subject)
   const evidence = collectEvidence(
