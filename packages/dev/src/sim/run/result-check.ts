@@ -34,7 +34,8 @@ export function withResultCheck(
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
   }
   if (result.exercised !== undefined) {
-    const gap = findGap(result.exercised, result.writes > 0 || allow.emptyWorkload === true)
+    const hasWorked = result.writes > 0 || result.workflows.some(({ steps }) => steps.length > 0)
+    const gap = findGap(result.exercised, hasWorked || allow.emptyWorkload === true)
     return gap === undefined
       ? result
       : { ...result, violations: [violation(gap.check, gap.detail)] }
