@@ -19,6 +19,8 @@ const WRONG_REQUEST: ReadonlySet<Code> = new Set([
   'HF_BODY_TOO_LARGE',
 ])
 
+const INTERRUPTED: ReadonlySet<Code> = new Set(['HF_JOB_INTERRUPTED', 'HF_WORKFLOW_STEP_TIMEOUT'])
+
 /** The faults that can make a client receive a response that the service did not send. */
 const ALTERS_RESPONSE: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
 
@@ -51,7 +53,11 @@ export function isEnvironmental(chain: readonly unknown[], run: RunState): boole
   if (chain.some((error) => isInvalidExternalResponse(error, run)))
     return ALTERS_RESPONSE.some((kind) => run.fired.includes(kind))
   // Without a fault, the handler has exceeded its timeout, ignored its signal or crashed by itself.
-  if (chain.some((error) => isHoldfastError(error, 'HF_JOB_INTERRUPTED') || isParked(error)))
+  if (
+    chain.some(
+      (error) => (isHoldfastError(error) && INTERRUPTED.has(error.code)) || isParked(error),
+    )
+  )
     return run.fired.some((kind) => kind !== 'clock-skew')
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
 }
