@@ -5,7 +5,7 @@ import { isEnvironmental } from './cause.ts'
 
 for (const code of ['HF_JOB_INTERRUPTED', 'HF_WORKFLOW_STEP_TIMEOUT'] as const)
   test(`${code} is a bug only if no fault can have slowed the work down`, () => {
-    const chain = [new HoldfastError(code)]
+    const chain = [new HoldfastError(code, { detail: 'too slow' })]
 
     assert.equal(isEnvironmental(chain, { external: [], fired: ['process-pause'] }), true)
     assert.equal(isEnvironmental(chain, { external: [], fired: ['clock-skew'] }), false)
