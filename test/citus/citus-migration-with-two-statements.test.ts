@@ -71,6 +71,20 @@ test('the release before the declaration still starts, until a table is distribu
   })
 })
 
+test('a concurrent index build that has failed is repeated once its cause is gone', async () => {
+  await using citus = await startCitus()
+  const { url } = citus.coordinator
+  const table = `${CREATE}; ${DISTRIBUTE}; insert into payment values ('a', 1), ('a', 1)`
+  const next = release([table, 'create unique index concurrently once on payment (tenant, id)'])
+  await assert.rejects(start(next, url), { code: 'HF_MIGRATION_FAILED' })
+  await citus.query('delete from payment')
+
+  await using app = await start(next, url)
+
+  assert.equal((await app.post('/pay', { id: 1 })).error, undefined)
+  await assert.rejects(citus.query("insert into payment values ('t1', 1)"), /duplicate key/)
+})
+
 test('an existing service cannot be declared and distributed by one release', async () => {
   await using citus = await startCitus()
   const { url } = citus.coordinator

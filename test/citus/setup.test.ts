@@ -81,6 +81,11 @@ test('a cluster is set up for a role without special privileges', async (t) => {
     await assert.rejects(start(bankService, unsafe), { message: /select_opens_transaction_block/ })
   })
 
+  await t.test("a start refuses a setting that would distribute Holdfast's schema", async () => {
+    const unsafe = `${url}?options=-ccitus.enable_schema_based_sharding%3Don`
+    await assert.rejects(start(bankService, unsafe), { message: /enable_schema_based_sharding/ })
+  })
+
   await citus.query('grant execute on function recover_prepared_transactions() to bank_service')
   await using app = await start(bankService, url)
 

@@ -57,7 +57,8 @@ export async function settleIndexBuild(
   const settled = await findOwn()
   const invalid = settled.filter(({ isValid }) => !isValid).map(({ name }) => name)
   // Not CONCURRENTLY, which would have to run after the check above has released its lock.
-  if (invalid.length > 0) await tx.script(`drop index ${invalid.join(', ')}`)
+  // On Citus, a worker may not have the index.
+  if (invalid.length > 0) await tx.script(`drop index if exists ${invalid.join(', ')}`)
   return settled.some(({ isValid }) => isValid)
 }
 

@@ -33,6 +33,12 @@ async function findServerProblem(tx: Transaction): Promise<ClusterProblem | unde
       detail: 'the database URL names a Citus worker',
       fix: "Use the coordinator's address.",
     }
+  if (server?.distributesSchemas === true)
+    return {
+      detail:
+        "citus.enable_schema_based_sharding is on, which would distribute Holdfast's own schema",
+      fix: "Turn it off for the service's role, and call citus_schema_distribute for each schema that needs it.",
+    }
   if (server?.readsInTransaction !== false) return undefined
   return {
     detail:
@@ -96,6 +102,7 @@ const INSPECT_SERVER = `
   select current_setting('citus.version') as version, current_setting('max_connections')::int as "connectionsMax",
     current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers",
     current_setting('citus.select_opens_transaction_block')::boolean as "readsInTransaction",
+    current_setting('citus.enable_schema_based_sharding')::boolean as "distributesSchemas",
     (select groupid <> 0 from pg_dist_local_group) as "isWorker"`
 
 interface Server {
@@ -103,6 +110,7 @@ interface Server {
   readonly connectionsMax: number
   readonly neverRecovers: boolean
   readonly readsInTransaction: boolean
+  readonly distributesSchemas: boolean
   readonly isWorker: boolean
 }
 

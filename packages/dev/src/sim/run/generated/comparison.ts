@@ -296,6 +296,7 @@ async function wait(
   for (;;) {
     const waitedMs = (turn.endedAtUs - first.endedAtUs) / 1_000
     if (isDone(turn) || waitedMs >= patience.ms || scheduler.eventCount >= eventsMax) return turn
+    if (turn.backlog === 0 && !player.hasLaterWork) return turn
     turn = await player.extend(turn, 1_000 + waitedMs / 8)
   }
 }

@@ -141,6 +141,20 @@ export class Player {
     return [...this.#observer.timed, ...this.oversized]
   }
 
+  /** False if nothing is left that could change the data without a request. */
+  get hasLaterWork(): boolean {
+    const { cluster, scheduler, timers } = this.run
+    return (
+      cluster.services.some(({ isProgram }) => isProgram) ||
+      this.#context.system.services.some(({ leaders }) => leaders.length > 0) ||
+      this.run.findUnfinishedWork()?.pending.length !== 0 ||
+      timers.list().length > 0 ||
+      scheduler
+        .listEvents()
+        .some(({ event }) => event.recurs !== 'poll' && event.label.endsWith('timer'))
+    )
+  }
+
   /** Runs the user's setup, and creates the users. */
   async start(setup: GenerateOptions['setup']): Promise<void> {
     const given = await setup?.(this.#world)
