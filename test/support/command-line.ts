@@ -49,7 +49,7 @@ export async function spawnCli(
   const result = await new Promise<CliResult>((resolve) => {
     execFile(
       process.execPath,
-      [...NODE_FLAGS, MAIN, ...args],
+      [...NODE_FLAGS, MAIN, ...withEngine(args)],
       { cwd, encoding: 'utf8', env: { ...process.env, NO_COLOR: '1', ...environment } },
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )
@@ -105,4 +105,11 @@ function withoutStackTrace(result: CliResult): CliResult {
     'no stack trace is shown',
   )
   return result
+}
+
+/** Makes a search use PGlite unless it names an engine, because the default depends on the machine. */
+export function withEngine(args: readonly string[]): readonly string[] {
+  const [command, ...rest] = args
+  const isSearch = command === 'sim' && rest[0] !== 'init' && rest[0] !== 'record'
+  return isSearch ? [command, '--database', 'pglite', ...rest] : args
 }

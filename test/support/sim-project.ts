@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { withEngine } from './command-line.ts'
 import { withoutHeartbeat } from './heartbeat.ts'
 import { NODE_FLAGS } from './node-options.ts'
 
@@ -65,10 +66,4 @@ export async function project(
     sim: async (...args) =>
       node('--import', REUSE_WORKER, MAIN, ...withEngine(['sim', '--workers', '1', ...args])),
   }
-}
-
-/** The default engine depends on the machine. */
-function withEngine([command = '', ...rest]: readonly string[]): readonly string[] {
-  const isSearch = command === 'sim' && rest[0] !== 'init' && rest[0] !== 'record'
-  return [command, ...(isSearch ? ['--database', 'pglite'] : []), ...rest]
 }

@@ -288,3 +288,14 @@ test('another transaction can come between statements that were sent together', 
 
   assert.equal(violations[0]?.check, 'adjacent')
 })
+
+test('the command uses PostgreSQL because it is installed, and says so', async (t) => {
+  const files = await project(t, {
+    'app.sim.js': `export const scenario = { programs: {}, allow: { emptyWorkload: true }, workload: (w) => w.sleep('1s') }`,
+  })
+
+  const { output } = await files.node(MAIN, 'sim', '--seeds', '1')
+
+  assert.match(output, /steps on PostgreSQL/)
+  assert.match((await files.sim('--seeds', '1')).output, /steps on PGlite/)
+})
