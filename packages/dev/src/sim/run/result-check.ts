@@ -34,11 +34,7 @@ export function withResultCheck(
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
   }
   if (result.exercised !== undefined) {
-    const { writes, workflows, jobs } = result
-    const hasWorked =
-      writes > 0 ||
-      workflows.some(({ steps }) => steps.length > 0) ||
-      jobs.some(({ attempts }) => attempts > 0)
+    const hasWorked = result.writes > 0 || result.workflows.some(({ steps }) => steps.length > 0)
     const gap = findGap(result.exercised, hasWorked || allow.emptyWorkload === true)
     return gap === undefined
       ? result
