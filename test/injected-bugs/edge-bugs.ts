@@ -36,7 +36,7 @@ export const edgeBugs: readonly Bug[] = [
   }),
   edgeBug('key-not-claimed', 'A command runs without first claiming its idempotency key.', 'trip', {
     file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-    original: 'if (keyClaim === undefined)',
-    replacement: 'if (true)',
+    original: 'if (keyClaim === undefined) return runWithoutKey',
+    replacement: 'if (true) return runWithoutKey',
   }),
 ]

@@ -61,6 +61,8 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'shard_isolation',
   'shard_load',
   'shard_route',
+  // It is always empty, and remains if the service was once distributed with Citus.
+  'two_phase',
 ]
 
 /** A table whose rows belong to buckets. */
