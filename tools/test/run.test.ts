@@ -219,10 +219,10 @@ test('a file is assigned to the suites by its folder and its imports', () => {
   for (const file of SLOW) assert.equal(runsOf(file)[0], 'sim', file)
 })
 
-test('`.ci/run` runs every test file except the cluster test', () => {
+test('`.ci/run` runs every test file except the cluster test and those that need Citus', () => {
   const script = readFileSync('.ci/run', 'utf8')
   // The tests of a template run in the projects that `npm run test:package` creates.
-  const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates']
+  const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates', ':!test/citus']
   const tracked = execFileSync('git', ['ls-files', ...pathspec], { encoding: 'utf8' })
   const covered = new Set(jobsOf('push').map(({ file }) => file))
 
