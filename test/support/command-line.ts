@@ -111,5 +111,7 @@ function withoutStackTrace(result: CliResult): CliResult {
 export function withEngine(args: readonly string[]): readonly string[] {
   const [command, ...rest] = args
   const isSearch = command === 'sim' && rest[0] !== 'init' && rest[0] !== 'record'
-  return isSearch ? [command, '--database', 'pglite', ...rest] : args
+  return isSearch && !rest.includes('--database')
+    ? [command, '--database', 'pglite', ...rest]
+    : args
 }
