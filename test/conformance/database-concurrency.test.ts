@@ -186,8 +186,11 @@ onPostgres(
     })
     const terminatedStatement = database.query('insert into t values (1)')
 
-    await assert.rejects(terminated, isUnknown('HF_DB_COMMIT_UNKNOWN'))
-    await assert.rejects(terminatedStatement, isUnknown('HF_DB_UNREACHABLE'))
+    // Either can fail first, and a rejection that nothing awaits yet would fail the test.
+    await Promise.all([
+      assert.rejects(terminated, isUnknown('HF_DB_COMMIT_UNKNOWN')),
+      assert.rejects(terminatedStatement, isUnknown('HF_DB_UNREACHABLE')),
+    ])
   },
 )
 

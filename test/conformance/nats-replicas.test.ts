@@ -130,8 +130,17 @@ describe('stream replicas', () => {
   test('S5: replicas agree on a message that is put twice, even if one was killed in between', async () => {
     const queues = await openQueues('twice', 1_000)
     const queue = { edge: EDGE, partition: 0 }
+    // The client may have been connected to the server that is killed, and then has to reconnect.
     const put = async (id: string): Promise<void> =>
-      queues.put(queue, { id, type: 'text/plain', body: Buffer.from(id) }, PUT_MS_MAX)
+      waitUntil(`the stream accepts message ${id}`, async () => {
+        try {
+          await queues.put(queue, { id, type: 'text/plain', body: Buffer.from(id) }, PUT_MS_MAX)
+          return true
+        } catch (error) {
+          if (isHoldfastError(error, 'HF_BROKER_UNAVAILABLE')) return false
+          throw error
+        }
+      })
     const next = async (): Promise<string> => consumeNext(queues, 0)
     try {
       await put('a')
