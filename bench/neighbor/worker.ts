@@ -2,17 +2,8 @@
 import { randomUUID } from 'node:crypto'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  apiKey,
-  command,
-  contract,
-  event,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { command, contract, event, workflow, service, sql, subscribe, system } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { serve as serveCommands } from '../method/child.ts'

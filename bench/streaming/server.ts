@@ -1,17 +1,8 @@
 /** Serves an upload, a download and event streams, with Holdfast or with Fastify. */
 import { PassThrough, Readable } from 'node:stream'
 import Fastify from 'fastify'
-import {
-  command,
-  contract,
-  download,
-  query,
-  serverSentEvents,
-  service,
-  sql,
-  system,
-  withUpload,
-} from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { download, serverSentEvents, withUpload } from 'holdfast/http'
 import { serve as serveSystem } from 'holdfast/node'
 import { z } from 'zod'
 import { serve } from '../method/child.ts'

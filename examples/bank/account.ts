@@ -1,7 +1,7 @@
 /**
  * An account is a stream of debits and credits, and its balance is computed from them.
  */
-import { stream } from 'holdfast'
+import { stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { bank } from './contract.ts'
 

@@ -2,7 +2,8 @@
  * Three ways to move money between two accounts: locks, expected versions, and an incorrect
  * read-modify-write that loses updates.
  */
-import type { SqlExecutor, StreamState, StreamWriter } from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import type { StreamState, StreamWriter } from 'holdfast/event-sourcing'
 import type { z } from 'zod'
 import { account } from './account.ts'
 import type { Transfer } from './contract.ts'

@@ -1,7 +1,7 @@
 /**
  * A projection of how much has left and entered each account.
  */
-import { projection } from 'holdfast'
+import { projection } from 'holdfast/event-sourcing'
 import { account } from './account.ts'
 
 export const turnover = projection('turnover', {

@@ -1,7 +1,7 @@
 /**
  * RealWorld's error format, which lists messages by subject: `{ "errors": { "email": ["is invalid"] } }`.
  */
-import { errorBody, type PublicError } from 'holdfast'
+import { errorBody, type PublicError } from 'holdfast/http'
 import { z } from 'zod'
 
 /** The data of every business error: the field or resource that it is about. */

@@ -1,4 +1,5 @@
-import { client, edge, external, foreignService, system } from 'holdfast'
+import { client, edge, external, system } from 'holdfast'
+import { foreignService } from 'holdfast/auth'
 import { shelves } from './kiosk/contract.ts'
 import { loyalty } from './loyalty/contract.ts'
 import { orders } from './orders/contract.ts'

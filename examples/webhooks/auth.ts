@@ -2,7 +2,8 @@
  * Sign-in with better-auth, which keeps its tables in the service's database.
  */
 import { betterAuth } from 'better-auth'
-import { configuration, dependency, sessionCookie } from 'holdfast'
+import { configuration, dependency } from 'holdfast'
+import { sessionCookie } from 'holdfast/auth'
 import { z } from 'zod'
 
 export const settings = configuration(

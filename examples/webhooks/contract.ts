@@ -1,4 +1,5 @@
-import { command, contract, query, rawRoute } from 'holdfast'
+import { command, contract, query } from 'holdfast'
+import { rawRoute } from 'holdfast/http'
 import { z } from 'zod'
 
 const Id = z.object({ id: z.uuid() })

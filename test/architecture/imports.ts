@@ -150,7 +150,7 @@ export const indexFilesOnlyReExport: Rule = {
     }),
 }
 
-/** The runtime never imports `holdfast-dev`, which imports the runtime only as `holdfast` or `holdfast/internal`. */
+/** The runtime never imports `holdfast-dev`, which imports the runtime only through its entry points. */
 export const packagesStaySeparate: Rule = {
   appliesTo: isPackageSource,
   check: eachImport((source, specifier) => {
@@ -160,9 +160,9 @@ export const packagesStaySeparate: Rule = {
       return rootOf(target) === root ? undefined : 'a relative import must stay inside its package'
     if (!isOwnPackage(specifier)) return undefined
     if (root !== DEV) return 'the runtime may import only its own files, by relative path'
-    return /^holdfast(\/internal)?$/.test(specifier)
+    return /^holdfast(\/(internal|http))?$/.test(specifier)
       ? undefined
-      : "use 'holdfast', 'holdfast/internal' or a relative path"
+      : "use 'holdfast', 'holdfast/http', 'holdfast/internal' or a relative path"
   }),
 }
 

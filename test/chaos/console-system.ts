@@ -5,7 +5,6 @@ import {
   edge,
   event,
   HoldfastError,
-  leader,
   query,
   workflow,
   schedule,
@@ -15,6 +14,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('../dev/sim/audit/migrations/', import.meta.url) })

@@ -11,11 +11,11 @@ import {
   type HandlerExecutor,
   type Service,
   service,
-  sharded,
   sql,
   system,
   workflow,
 } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 

@@ -7,9 +7,7 @@ import {
   contract,
   event,
   job,
-  leader,
   query,
-  serverSentEvents,
   service,
   sql,
   type SqlExecutor,
@@ -18,6 +16,8 @@ import {
   withPrepare,
   workflow,
 } from 'holdfast'
+import { serverSentEvents } from 'holdfast/http'
+import { leader } from 'holdfast/leaders'
 import { distributed } from 'holdfast/citus'
 import { serve } from 'holdfast/node'
 import { readEvents } from 'holdfast-dev/testing'

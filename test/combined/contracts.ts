@@ -1,16 +1,9 @@
 /**
  * The contracts of the combined system, and what its services have in common.
  */
-import {
-  command,
-  compensation,
-  contract,
-  event,
-  query,
-  recordsQuery,
-  type SqlExecutor,
-  streamHistory,
-} from 'holdfast'
+import { command, compensation, contract, event, query, type SqlExecutor } from 'holdfast'
+import { streamHistory } from 'holdfast/event-sourcing'
+import { recordsQuery } from 'holdfast/reconciliation'
 import { jwt } from 'holdfast/jwt'
 import { z } from 'zod'
 import { retention } from './profile.ts'

@@ -1,15 +1,9 @@
 /**
  * The ledger: read replicas, a stream that it offers to followers, and the steps of the wallets' workflow.
  */
-import {
-  requirePrincipal,
-  selectRecords,
-  service,
-  sql,
-  type SqlExecutor,
-  stream,
-  subscribe,
-} from 'holdfast'
+import { requirePrincipal, service, sql, type SqlExecutor, subscribe } from 'holdfast'
+import { stream } from 'holdfast/event-sourcing'
+import { selectRecords } from 'holdfast/reconciliation'
 import {
   amountsIn,
   authenticate,

@@ -1,17 +1,10 @@
 /**
  * The reports: a leader, a reconciliation of the other two services, and a follower of the ledger.
  */
-import {
-  edge,
-  follow,
-  leader,
-  pagedRecords,
-  reconcile,
-  repairWith,
-  type Service,
-  service,
-  sql,
-} from 'holdfast'
+import { edge, type Service, service, sql } from 'holdfast'
+import { follow } from 'holdfast/event-sourcing'
+import { leader } from 'holdfast/leaders'
+import { pagedRecords, reconcile, repairWith } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { ledger, type Release, reports, TENANT_ROLE, wallets } from './contracts.ts'
 import { durability } from './profile.ts'

@@ -5,21 +5,18 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   edge,
   job,
-  type Projection,
-  projection,
   requirePrincipal,
   on,
   workflow,
-  scatterGather,
   schedule,
   type Service,
   service,
-  sharded,
   sql,
   type HandlerExecutor,
-  stream,
   subscribe,
 } from 'holdfast'
+import { type Projection, projection, stream } from 'holdfast/event-sourcing'
+import { scatterGather, sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import {
   amountsIn,

@@ -4,18 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import {
-  command,
-  contract,
-  event,
-  leader,
-  schedule,
-  service,
-  sql,
-  subscribe,
-  system,
-  type Tenancy,
-} from 'holdfast'
+import { command, contract, event, schedule, service, sql, subscribe, system } from 'holdfast'
+import type { Tenancy } from 'holdfast/auth'
+import { leader } from 'holdfast/leaders'
 import { serve } from 'holdfast/node'
 import { signWebhook, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -9,14 +9,13 @@ import {
   job,
   type JobContext,
   query,
-  serverSentEvents,
   service,
   type SqlExecutor,
   system,
-  watchJob,
   withCalls,
   workflow,
 } from 'holdfast'
+import { serverSentEvents, watchJob } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { byId, database, Id, log } from '../features/workflows/cases/kit.ts'

@@ -12,16 +12,14 @@ import {
   contract,
   edge,
   event,
-  follow,
   service,
   sql,
   type SqlExecutor,
-  stream,
-  streamHistory,
   subscribe,
   system,
   type System,
 } from 'holdfast'
+import { follow, stream, streamHistory } from 'holdfast/event-sourcing'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { readerDatabase, reports } from '../features/event-sourcing/streams/accounts.ts'

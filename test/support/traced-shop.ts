@@ -7,7 +7,6 @@ import {
   contract,
   edge,
   event,
-  leader,
   query,
   workflow,
   schedule,
@@ -18,6 +17,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })

@@ -7,7 +7,6 @@
  * An item has three events with one ordering key. The second calls the vendor, and the others only write a row.
  */
 import {
-  apiKey,
   command,
   contract,
   event,
@@ -21,6 +20,7 @@ import {
   withPrepare,
   workflow,
 } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { BAD_ITEM } from './vendor.ts'
 

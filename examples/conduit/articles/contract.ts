@@ -1,7 +1,8 @@
 /**
  * The articles contract: articles with their tags, favorites and comments.
  */
-import { command, contract, decodeCursor, download, event, query, serverSentEvents } from 'holdfast'
+import { command, contract, event, query } from 'holdfast'
+import { decodeCursor, download, serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 import { About } from '../errors.ts'
 import { PAGE_SIZE_MAX, Paging, Principal, text } from '../fields.ts'

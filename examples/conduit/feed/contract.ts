@@ -1,7 +1,8 @@
 /**
  * The feed contract: the articles of the authors whom a user follows.
  */
-import { contract, query, serverSentEvents } from 'holdfast'
+import { contract, query } from 'holdfast'
+import { serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 import { ArticleList } from '../articles/contract.ts'
 import { Paging, Principal } from '../fields.ts'

@@ -1,7 +1,8 @@
 /**
  * The users contract: accounts, profiles, and who follows whom.
  */
-import { command, contract, download, event, query } from 'holdfast'
+import { command, contract, event, query } from 'holdfast'
+import { download } from 'holdfast/http'
 import { z } from 'zod'
 import { About } from '../errors.ts'
 import { PAGE_SIZE_MAX, Principal, text } from '../fields.ts'

@@ -1,7 +1,8 @@
 /**
  * The ledger contract: account balances.
  */
-import { command, contract, query, recordsQuery } from 'holdfast'
+import { command, contract, query } from 'holdfast'
+import { recordsQuery } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

@@ -4,16 +4,9 @@
  * This service uses plain SQL instead of Kysely. The database declaration determines the type of
  * `tx`.
  */
-import {
-  edge,
-  leader,
-  selectRecords,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribeBatch,
-  withPrepare,
-} from 'holdfast'
+import { edge, service, sql, type SqlExecutor, subscribeBatch, withPrepare } from 'holdfast'
+import { leader } from 'holdfast/leaders'
+import { selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { orders } from '../orders/contract.ts'
 import { provider } from '../provider/contract.ts'

@@ -1,7 +1,8 @@
 /**
  * The routes of an agent that streams its answers, and acts only with its user's approval.
  */
-import { command, contract, query, serverSentEvents } from 'holdfast'
+import { command, contract, query } from 'holdfast'
+import { serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 
 const Id = z.object({ id: z.string().min(1).max(100) })

@@ -13,17 +13,15 @@ import {
   event,
   job,
   query,
-  rawRoute,
-  serverSentEvents,
   service,
   sql,
   subscribe,
   system,
-  watchJob,
   withCalls,
   withPrepare,
   workflow,
 } from 'holdfast'
+import { rawRoute, serverSentEvents, watchJob } from 'holdfast/http'
 import { z } from 'zod'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -3,20 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import {
-  apiKey,
-  command,
-  contract,
-  download,
-  errorBody,
-  query,
-  rawRoute,
-  service,
-  sessionCookie,
-  sql,
-  system,
-  withUpload,
-} from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { apiKey, sessionCookie } from 'holdfast/auth'
+import { download, errorBody, rawRoute, withUpload } from 'holdfast/http'
 import { z } from 'zod'
 import { generateNginxRoutes } from '../../../packages/dev/src/deploy/nginx.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

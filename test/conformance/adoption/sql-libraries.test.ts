@@ -10,17 +10,8 @@ import { inspect } from 'node:util'
 import { sql as raw } from 'drizzle-orm'
 import { drizzle as connect, type NodePgDatabase } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, timestamp } from 'drizzle-orm/pg-core'
-import {
-  command,
-  contract,
-  dependency,
-  event,
-  type PgPool,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { command, contract, dependency, event, service, sql, subscribe, system } from 'holdfast'
+import type { PgPool } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { drizzle } from 'holdfast/drizzle'
 import { Kysely, PostgresDialect } from 'kysely'

@@ -12,9 +12,9 @@ import {
   type SqlExecutor,
   type System,
   system,
-  type Webhook,
   withPrepare,
 } from 'holdfast'
+import type { Webhook } from 'holdfast/auth'
 import { z } from 'zod'
 
 const Id = z.object({ id: z.string() })

@@ -2,17 +2,8 @@
  * A producer and a consumer of events, each with its own database, in the virtual time of `rig.ts`.
  */
 import assert from 'node:assert/strict'
-import {
-  apiKey,
-  command,
-  contract,
-  event,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { assembleHost, nodeWorld } from '../../../packages/holdfast/src/adapters/index.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'

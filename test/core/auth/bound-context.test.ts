@@ -4,17 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  apiKey,
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  service,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { command, contract, edge, event, query, service, withPrepare, workflow } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { workflowsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'

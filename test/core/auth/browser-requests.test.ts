@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { apiKey, command, contract, query, service, sessionCookie } from 'holdfast'
+import { command, contract, query, service } from 'holdfast'
+import { apiKey, sessionCookie } from 'holdfast/auth'
 import { z } from 'zod'
 import { formatCookie } from '../../../packages/holdfast/src/rpc/server/http/cookies.ts'
 import { parseForm } from '../../../packages/holdfast/src/rpc/server/http/form.ts'

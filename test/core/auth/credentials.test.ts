@@ -3,16 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  apiKey,
-  type Authenticator,
-  command,
-  contract,
-  gatewayHeader,
-  query,
-  service,
-  sessionCookie,
-} from 'holdfast'
+import { command, contract, query, service } from 'holdfast'
+import { apiKey, type Authenticator, gatewayHeader, sessionCookie } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/execution/auth/index.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'

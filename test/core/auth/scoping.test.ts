@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import {
-  apiKey,
   command,
   compensation,
   contract,
@@ -18,6 +17,7 @@ import {
   subscribeBatch,
   withPrepare,
 } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/execution/auth/index.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'

@@ -21,9 +21,9 @@ import {
   subscribe,
   system,
   withPrepare,
-  leader,
   schedule,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { jwt } from 'holdfast/jwt'
 import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'

@@ -12,11 +12,11 @@ import {
   edge,
   type Service,
   service,
-  sharded,
   sql,
   type SqlExecutor,
   system,
 } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { createClient, httpNetwork, nodeWorld } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'

@@ -4,17 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  contract,
-  leader,
-  query,
-  workflow,
-  schedule,
-  service,
-  type Service,
-  sql,
-  system,
-} from 'holdfast'
+import { contract, query, workflow, schedule, service, type Service, sql, system } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { workflowsIn } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'

@@ -9,9 +9,7 @@ import {
   edge,
   event,
   external,
-  foreignService,
   job,
-  leader,
   query,
   workflow,
   schedule,
@@ -21,6 +19,8 @@ import {
   subscribe,
   system,
 } from 'holdfast'
+import { foreignService } from 'holdfast/auth'
+import { leader } from 'holdfast/leaders'
 import { findExposedCommands } from 'holdfast/internal'
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { z } from 'zod'

@@ -10,7 +10,6 @@ import {
   contract,
   edge,
   event,
-  leader,
   query,
   schedule,
   type Service,
@@ -20,6 +19,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -5,20 +5,18 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import {
-  apiKey,
   command,
   configuration,
   contract,
-  decodeCursor,
   edge,
-  errorBody,
   query,
-  readPage,
   service,
   sql,
   system,
   withCalls,
 } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
+import { decodeCursor, errorBody, readPage } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
 import { fetchHandler, mount, type MountedSystem } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'

@@ -1,5 +1,5 @@
 /** Uses of streams that must not compile. None of this code runs. */
-import type { StreamWriter } from 'holdfast'
+import type { StreamWriter } from 'holdfast/event-sourcing'
 import { account } from '../../features/event-sourcing/streams/accounts.ts'
 
 /** Each statement has one error. */

@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import {
   contract,
   edge,
-  leader,
   query,
   workflow,
   schedule,
@@ -16,6 +15,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 import {
   aggregateTelemetry,

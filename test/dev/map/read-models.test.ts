@@ -9,17 +9,14 @@ import {
   contract,
   edge,
   event,
-  follow,
   type Freshness,
-  projection,
   query,
   service,
   sql,
-  stream,
-  streamHistory,
   subscribe,
   system,
 } from 'holdfast'
+import { follow, projection, stream, streamHistory } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import {
   buildMap,

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { leader, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'

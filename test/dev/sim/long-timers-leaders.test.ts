@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, leader, service, sql, system } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { simulate } from 'holdfast-dev/sim'
 import { byLevel } from '../../support/level.ts'
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { pagedRecords } from 'holdfast'
+import { pagedRecords } from 'holdfast/reconciliation'
 import { type CheckContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, foreignService, system, topic } from 'holdfast'
+import { command, contract, edge, system, topic } from 'holdfast'
+import { foreignService } from 'holdfast/auth'
 import { readConfig } from 'holdfast/internal'
 import { z } from 'zod'
 import { generateAsyncApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'

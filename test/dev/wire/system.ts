@@ -7,7 +7,6 @@ import {
   contract,
   edge,
   event,
-  foreignService,
   query,
   service,
   sql,
@@ -15,6 +14,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { foreignService } from 'holdfast/auth'
 import { z } from 'zod'
 
 const principal = z.object({ id: z.string(), tenant: z.string() })

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { job, service, sharded } from 'holdfast'
+import { job, service } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import { bucketOf } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { assignBuckets } from '../../../packages/holdfast/src/features/sharding/routing/unassigned.ts'

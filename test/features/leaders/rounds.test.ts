@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { type Leader, leader, service, type SqlExecutor, system, withPrepare } from 'holdfast'
+import { service, type SqlExecutor, system, withPrepare } from 'holdfast'
+import { type Leader, leader } from 'holdfast/leaders'
 import {
   campaign,
   connectPostgres,

@@ -3,7 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, projection, recordsQuery, selectRecords, service, stream } from 'holdfast'
+import { contract, event, service } from 'holdfast'
+import { projection, stream } from 'holdfast/event-sourcing'
+import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { noDatabase } from '../../support/manual-services.ts'
 

@@ -4,18 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import {
-  command,
-  contract,
-  edge,
-  pagedRecords,
-  query,
-  reconcile,
-  repairWith,
-  selectRecords,
-  service,
-  system,
-} from 'holdfast'
+import { command, contract, edge, query, service, system } from 'holdfast'
+import { pagedRecords, reconcile, repairWith, selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { createLeaseStore, leaseNameOf } from '../../../packages/holdfast/src/db/leases/index.ts'

@@ -1,25 +1,26 @@
 /** A service with an upload, a download, a channel and a watched job. */
 import { buffer } from 'node:stream/consumers'
 import {
-  apiKey,
-  type Authenticator,
   type BasePrepareContext,
   command,
   contract,
-  type Download,
-  download,
   job,
   query,
-  serverSentEvents,
   service,
-  sharded,
   sql,
   type SqlExecutor,
   system,
+} from 'holdfast'
+import { apiKey, type Authenticator } from 'holdfast/auth'
+import {
+  type Download,
+  download,
+  serverSentEvents,
   type UploadContext,
   watchJob,
   withUpload,
-} from 'holdfast'
+} from 'holdfast/http'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Album = z.object({ album: z.string() })

@@ -1,18 +1,17 @@
 /** A service whose command starts a workflow and responds with its output. */
 import {
-  apiKey,
   command,
   contract,
   query,
-  serverSentEvents,
   service,
-  sharded,
   sql,
   system,
-  watchWorkflow,
   workflow,
   type WorkflowSteps,
 } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
+import { serverSentEvents, watchWorkflow } from 'holdfast/http'
+import { sharded } from 'holdfast/sharding'
 import type { ServerSentEvent } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -7,6 +7,9 @@ import type { Express } from 'express'
 import type { FastifyInstance } from 'fastify'
 import type { Hono } from 'hono'
 import * as holdfast from 'holdfast'
+import { type ProjectionReader, stream, streamHistory } from 'holdfast/event-sourcing'
+import type { LeaderLease } from 'holdfast/leaders'
+import { recordsQuery } from 'holdfast/reconciliation'
 import type { MountedSystem, ServiceHost, World } from 'holdfast/node'
 import type { Stub } from 'holdfast-dev/testing'
 import type { Kysely } from 'kysely'
@@ -43,7 +46,7 @@ export const orders = contract('orders', {
   place: keyed,
   placed: event({ payload: Order }),
   paid: event({ payload: Order }),
-  paidRecords: holdfast.recordsQuery(),
+  paidRecords: recordsQuery(),
 })
 export const payments = contract('payments', {
   authorize: keyed,
@@ -61,10 +64,10 @@ export const provider = contract('provider', {
 })
 export const deposited = event({ payload: Amount })
 export const withdrawn = event({ payload: Amount })
-export const bank = contract('bank', { deposited, withdrawn, history: holdfast.streamHistory() })
+export const bank = contract('bank', { deposited, withdrawn, history: streamHistory() })
 const inventory = contract('inventory', { reserve: keyed, release: compensation('reserve') })
 const ledger = contract('ledger', {
-  saleRecords: holdfast.recordsQuery(),
+  saleRecords: recordsQuery(),
   correct: command({
     input: z.object({ orderId: z.string(), expected: z.string().optional() }),
     idempotencyKey: 'from-caller',
@@ -82,7 +85,7 @@ export const toBank = edge(bank, { only: 'all', deadline: '3s' })
 
 export declare const migrations: URL
 export const database = holdfast.sql({ migrations })
-export const account = holdfast.stream('account', {
+export const account = stream('account', {
   events: [bank.deposited, bank.withdrawn],
   initial: () => ({}),
   evolve: (state) => state,
@@ -109,9 +112,9 @@ export declare const read: holdfast.PrepareContext<
   holdfast.SqlExecutor
 >['read']
 export declare const log: holdfast.Logger
-export declare const projections: holdfast.ProjectionReader
-export declare const lease: holdfast.LeaderLease
-export declare const input: { readonly token: holdfast.LeaderLease['token'] }
+export declare const projections: ProjectionReader
+export declare const lease: LeaderLease
+export declare const input: { readonly token: LeaderLease['token'] }
 
 // The state and the environment of a policy
 
@@ -162,5 +165,5 @@ export declare function createCharge(...args: unknown[]): Promise<z.infer<typeof
 export declare function withCurrency(old: unknown): Order
 export declare function markPaid(tx: holdfast.SqlExecutor, orderId: string): Promise<void>
 export declare function book(...args: unknown[]): Promise<void>
-export declare function writeNextReport(lease: holdfast.LeaderLease): Promise<void>
+export declare function writeNextReport(lease: LeaderLease): Promise<void>
 export declare function checkPayments(sql: unknown): Promise<boolean>

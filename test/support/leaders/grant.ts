@@ -1,6 +1,6 @@
 /** Grants leases directly, without an election that would renew them. */
 import assert from 'node:assert/strict'
-import type { LeaderLease } from 'holdfast'
+import type { LeaderLease } from 'holdfast/leaders'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
 import { leaderStores } from '../../../packages/holdfast/src/features/leaders/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'

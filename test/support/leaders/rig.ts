@@ -1,6 +1,6 @@
 /** Helpers for tests of leader election on PostgreSQL, in real time. */
 import assert from 'node:assert/strict'
-import type { LeaderLease } from 'holdfast'
+import type { LeaderLease } from 'holdfast/leaders'
 import { campaign, type CampaignOptions, fence, fromPg } from 'holdfast/node'
 import { Client } from 'pg'
 import { waitFor } from './wait-for.ts'

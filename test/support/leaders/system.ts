@@ -3,13 +3,10 @@
  * token to the bank, and requests one payout per round.
  */
 import {
-  acceptToken,
   command,
   contract,
   edge,
   event,
-  type Leader,
-  leader,
   query,
   service,
   sql,
@@ -19,6 +16,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { acceptToken, type Leader, leader } from 'holdfast/leaders'
 import { z } from 'zod'
 
 const Line = z.object({ n: z.int() })

@@ -4,21 +4,18 @@ import {
   contract,
   edge,
   event,
-  follow,
   type Freshness,
   query,
-  scatterGather,
   service,
-  sharded,
   sql,
   type SqlExecutor,
-  stream,
-  streamHistory,
   subscribe,
   system,
   withCalls,
   withPrepare,
 } from 'holdfast'
+import { follow, stream, streamHistory } from 'holdfast/event-sourcing'
+import { scatterGather, sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Empty = z.object({})

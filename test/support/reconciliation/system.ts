@@ -8,11 +8,6 @@ import {
   event,
   external,
   query,
-  reconcile,
-  type ReconciliationOptions,
-  recordsQuery,
-  repairWith,
-  selectRecords,
   service,
   sql,
   type SqlExecutor,
@@ -21,6 +16,13 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import {
+  reconcile,
+  type ReconciliationOptions,
+  recordsQuery,
+  repairWith,
+  selectRecords,
+} from 'holdfast/reconciliation'
 import { z } from 'zod'
 
 const Item = z.object({ id: z.string(), value: z.string() })

@@ -14,7 +14,8 @@ import {
   subscribe,
   system,
 } from 'holdfast'
-import { acceptToken, type System } from 'holdfast'
+import type { System } from 'holdfast'
+import { acceptToken } from 'holdfast/leaders'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { z } from 'zod'
 import { queryOnce } from '../postgres-cluster.ts'

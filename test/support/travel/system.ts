@@ -9,7 +9,6 @@ import {
   edge,
   event,
   external,
-  leader,
   on,
   query,
   type Workflow,
@@ -22,6 +21,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 
 const Trip = z.object({ id: z.string() })

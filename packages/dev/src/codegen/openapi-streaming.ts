@@ -1,7 +1,7 @@
 /**
  * Describes uploads, downloads and server-sent events in OpenAPI.
  */
-import type { UploadOptions } from 'holdfast'
+import type { UploadOptions } from 'holdfast/http'
 import type { Streaming } from 'holdfast/internal'
 import { asArray, isObject, type JsonObject } from '../map/index.ts'
 

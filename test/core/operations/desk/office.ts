@@ -9,20 +9,17 @@ import {
   event,
   HoldfastError,
   job,
-  projection,
-  reconcile,
-  recordsQuery,
   workflow,
   schedule,
-  selectRecords,
   service,
-  sharded,
   sql,
-  stream,
   subscribe,
   type System,
   system,
 } from 'holdfast'
+import { projection, stream } from 'holdfast/event-sourcing'
+import { reconcile, recordsQuery, selectRecords } from 'holdfast/reconciliation'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Item = z.object({ id: z.string(), key: z.string() })

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { apiKey, contract, query, service } from 'holdfast'
+import { contract, query, service } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { type Connection, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'

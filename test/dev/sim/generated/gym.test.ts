@@ -7,20 +7,17 @@ import { test } from 'node:test'
 import {
   command,
   contract,
-  download,
   edge,
   external,
   job,
   query,
   schedule,
-  serverSentEvents,
   service,
   sql,
   system,
-  watchJob,
-  withUpload,
   workflow,
 } from 'holdfast'
+import { download, serverSentEvents, watchJob, withUpload } from 'holdfast/http'
 import type { Violation } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'

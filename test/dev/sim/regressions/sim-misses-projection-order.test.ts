@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { command, contract, event, projection, service, sql, stream, system } from 'holdfast'
+import { command, contract, event, service, sql, system } from 'holdfast'
+import { projection, stream } from 'holdfast/event-sourcing'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { project } from '../../../support/sim-project.ts'

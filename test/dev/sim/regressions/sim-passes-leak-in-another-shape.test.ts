@@ -1,7 +1,8 @@
 /** The access check follows a user's values into a response of any shape. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, download, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { download } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

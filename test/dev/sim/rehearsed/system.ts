@@ -9,7 +9,6 @@ import {
   workflow,
   schedule,
   service,
-  sharded,
   sql,
   type SqlExecutor,
   subscribe,
@@ -17,6 +16,7 @@ import {
   type System,
   withPrepare,
 } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Work = z.object({ owner: z.string(), text: z.string() })

@@ -12,14 +12,13 @@ import {
   query,
   on,
   workflow,
-  scatterGather,
   service,
-  sharded,
   sql,
   type SqlExecutor,
   subscribe,
   system,
 } from 'holdfast'
+import { scatterGather, sharded } from 'holdfast/sharding'
 import type { Scenario, WorkloadContext } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -1,7 +1,8 @@
 /** Tests that a projection which is slow or crashes its process does not stop other work. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type HandlerExecutor, type Projection, projection } from 'holdfast'
+import type { HandlerExecutor } from 'holdfast'
+import { type Projection, projection } from 'holdfast/event-sourcing'
 import {
   Projector,
   retryProjection,

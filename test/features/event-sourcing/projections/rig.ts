@@ -2,7 +2,8 @@
  * Runs releases of the `ledger` service side by side on one PostgreSQL database.
  */
 import assert from 'node:assert/strict'
-import type { Principal, Projection, SqlExecutor, System, TransactionContext } from 'holdfast'
+import type { Principal, SqlExecutor, System, TransactionContext } from 'holdfast'
+import type { Projection } from 'holdfast/event-sourcing'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/index.ts'
 import { type Database, migrate } from '../../../../packages/holdfast/src/db/index.ts'

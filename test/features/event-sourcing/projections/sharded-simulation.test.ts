@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Projection, projection, type SqlExecutor } from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import { type Projection, projection } from 'holdfast/event-sourcing'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { byLevel } from '../../../support/level.ts'
 import { findProtectedRun } from '../../../support/seeds.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, projection, service, sql, stream, system } from 'holdfast'
+import { contract, event, service, sql, system } from 'holdfast'
+import { projection, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { nodeRandom } from '../../../../packages/holdfast/src/base/world/index.ts'
 import {

@@ -2,23 +2,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  apiKey,
   command,
   contract,
   event,
-  projection,
   query,
-  recordsQuery,
-  scatterGather,
-  selectRecords,
   service,
-  sharded,
   sql,
   type SqlExecutor,
-  stream,
   system,
   withPrepare,
 } from 'holdfast'
+import { apiKey } from 'holdfast/auth'
+import { projection, stream } from 'holdfast/event-sourcing'
+import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
+import { scatterGather, sharded } from 'holdfast/sharding'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'

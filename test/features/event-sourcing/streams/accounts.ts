@@ -1,18 +1,12 @@
 /** The contracts, the stream and the follower that the stream tests share. */
+import { command, contract, edge, event, query, sql, type SqlExecutor } from 'holdfast'
 import {
-  command,
-  contract,
-  edge,
-  event,
   follow,
-  query,
   type RecordedEvent,
-  sql,
-  type SqlExecutor,
   stream,
   streamHistory,
   type StreamOptions,
-} from 'holdfast'
+} from 'holdfast/event-sourcing'
 import { z } from 'zod'
 
 const orderingKey = ({ account }: { readonly account: string }): string => account

@@ -1,7 +1,8 @@
 /** Tests that mistakes in the declarations of streams and followers are rejected. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, event, follow, service, stream } from 'holdfast'
+import { contract, edge, event, service } from 'holdfast'
+import { follow, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import {
   account,

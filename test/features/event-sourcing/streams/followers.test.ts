@@ -1,7 +1,8 @@
 /** Tests that a follower applies each event of the history and each later one once, in order. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { follow, type SqlExecutor } from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import { follow } from 'holdfast/event-sourcing'
 import { engines } from '../../../support/databases.ts'
 import { byLevel } from '../../../support/level.ts'
 import { account, bank, createFollower, deposit, open, toBank } from './accounts.ts'

@@ -3,15 +3,14 @@ import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import {
   type CommandContext,
-  type Follower,
   type QueryContext,
   type Service,
   service,
   type SqlExecutor,
-  type Stream,
   system,
   type TransactionIsolation,
 } from 'holdfast'
+import type { Follower, Stream } from 'holdfast/event-sourcing'
 import { encodePrincipal } from '../../../../packages/holdfast/src/execution/auth/index.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
 import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'

@@ -1,7 +1,8 @@
 /** Tests appending, reading, snapshots, upcasting, erasure and tenancy on real databases. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError, type StreamReader } from 'holdfast'
+import { isHoldfastError } from 'holdfast'
+import type { StreamReader } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import { buildAuditInsert } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, job, service, sharded, sql, system } from 'holdfast'
+import { command, contract, job, service, sql, system } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import { assertCovered } from '../../../conformance/work-queue/rig.ts'
 import { eventually } from './rig.ts'

@@ -9,21 +9,17 @@ import {
   contract,
   edge,
   event,
-  follow,
-  projection,
   query,
-  recordsQuery,
   on,
   workflow,
-  selectRecords,
   service,
-  sharded,
   sql,
-  stream,
-  streamHistory,
   subscribe,
   subscribeBatch,
 } from 'holdfast'
+import { follow, projection, stream, streamHistory } from 'holdfast/event-sourcing'
+import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
+import { sharded } from 'holdfast/sharding'
 import { buildMap, renderText } from '../../../../packages/dev/src/map/index.ts'
 import { shop } from './carts/system.ts'
 

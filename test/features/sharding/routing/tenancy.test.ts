@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, query, scatterGather, service, sharded, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { scatterGather, sharded } from 'holdfast/sharding'
 import { jwt } from 'holdfast/jwt'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'

@@ -4,7 +4,7 @@
  * Parameters and the properties of the body become fields of one object. If the body is not a plain
  * object, or a property has the name of a query parameter, the body is the field `body` instead.
  */
-import type { FieldStyle } from 'holdfast'
+import type { FieldStyle } from 'holdfast/http'
 import { isSendableHeader } from 'holdfast/internal'
 import { asArray, isObject, type JsonObject } from '../../map/index.ts'
 import {

@@ -5,18 +5,15 @@ import {
   command,
   contract,
   event,
-  type Projection,
-  projection,
   query,
-  type RecordedEvent,
   service,
-  sharded,
   sql,
   type SqlExecutor,
-  stream,
   system,
   type System,
 } from 'holdfast'
+import { type Projection, projection, type RecordedEvent, stream } from 'holdfast/event-sourcing'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Id = z.object({ id: z.string() })

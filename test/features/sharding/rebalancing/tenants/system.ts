@@ -1,7 +1,8 @@
 /**
  * A sharded service that stores one row for each command, so that a test can count each shard's load.
  */
-import { command, contract, query, service, sharded, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const usage = contract('usage', {

@@ -12,9 +12,7 @@ import {
   query,
   on,
   workflow,
-  scatterGather,
   service,
-  sharded,
   sql,
   type SqlExecutor,
   subscribe,
@@ -22,6 +20,7 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import { scatterGather, sharded } from 'holdfast/sharding'
 
 const Note = z.object({ customer: z.string(), note: z.string() })
 const Customer = z.object({ customer: z.string() })

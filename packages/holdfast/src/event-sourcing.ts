@@ -1,0 +1,33 @@
+/**
+ * `holdfast/event-sourcing`: streams of events, and their projections (docs/build/event-sourcing.md).
+ */
+export {
+  type DeclaredEvent,
+  follow,
+  type Follower,
+  type FollowerContext,
+  type FollowerOptions,
+  type HistoryEntry,
+  type HistoryPage,
+  type HistoryPosition,
+  type HistoryQuery,
+  type HistoryRequest,
+  streamHistory,
+  type StreamFeed,
+  type NewEvent,
+  type RecordedEvent,
+  type SnapshotOptions,
+  stream,
+  type Stream,
+  type StreamHistory,
+  type StreamOptions,
+  type StreamReader,
+  type StreamState,
+  type StreamWriter,
+  type VersionConflict,
+  projection,
+  type Projection,
+  type ProjectionContext,
+  type ProjectionOptions,
+  type ProjectionReader,
+} from './model/index.ts'
