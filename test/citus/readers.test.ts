@@ -37,6 +37,8 @@ const bank = contract('bank', {
   announce: command(route('announce')),
   job: query({ ...route('job'), output: z.unknown() }),
   run: query({ ...route('run'), output: z.unknown() }),
+  jobInCommand: command({ ...route('job-in-command'), output: z.unknown() }),
+  runInCommand: command({ ...route('run-in-command'), output: z.unknown() }),
   wait: command({ ...route('wait'), output: z.unknown() }),
   live: query({
     input: z.object({}),
@@ -85,6 +87,8 @@ const bankService = service(bank, database, {
     announce: 'anyone',
     job: 'anyone',
     run: 'anyone',
+    jobInCommand: 'anyone',
+    runInCommand: 'anyone',
     wait: 'anyone',
     live: 'anyone',
   },
@@ -101,6 +105,8 @@ const bankService = service(bank, database, {
     },
     job: async ({ jobs, input }) => (await jobs.get(finish, input.name))?.status,
     run: async ({ workflows, input }) => (await workflows.get(settle, input.name))?.status,
+    jobInCommand: async ({ jobs, input }) => (await jobs.get(finish, input.name))?.status,
+    runInCommand: async ({ workflows, input }) => (await workflows.get(settle, input.name))?.status,
     wait: withPrepare(
       ({ workflows, input }) => workflows.wait(settle, input.name),
       ({ prepared }) => prepared?.status,
@@ -158,12 +164,19 @@ test('no reader gets ahead of the workers', async (t) => {
 
   await t.test('a job or a run is not reported as completed', async () => {
     const id = await post('begin', 'r1')
-    const ask = () => Promise.all([post('job', id), post('run', 'r1'), post('wait', 'r1')])
+    const ask = () =>
+      Promise.all([
+        post('job', id),
+        post('run', 'r1'),
+        post('job-in-command', id),
+        post('run-in-command', 'r1'),
+        post('wait', 'r1'),
+      ])
     await waitFor('both have started', () => gate.waiting === 2)
     await whileBlocked(async () => {
       gate.opened.resolve()
       await pause(1_000)
-      assert.deepEqual(await ask(), ['HF_DB_UNREACHABLE', 'HF_DB_UNREACHABLE', 'HF_CALL_FAILED'])
+      assert.deepEqual(await ask(), [...Array(4).fill('HF_DB_UNREACHABLE'), 'HF_CALL_FAILED'])
     })
     await waitFor('both are reported', async () =>
       (await ask()).every((each) => each === 'completed'),

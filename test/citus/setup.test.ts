@@ -111,6 +111,25 @@ test('a cluster is set up for a role without special privileges', async (t) => {
     assert.equal((await app.post('/pay', { id: 'p2' })).error, undefined)
   })
 
+  await t.test('doctor names a worker that hangs', async () => {
+    const pids = await queryOnce<{ pid: number }>(
+      second.url,
+      'select pid from pg_stat_activity where pid <> pg_backend_pid()',
+    )
+    const all = [await second.readPid(), ...pids.map(({ pid }) => pid)]
+    assert.equal((await app.post('/pay', { id: 'p4' })).error, undefined)
+    for (const pid of all) process.kill(pid, 'SIGSTOP')
+    try {
+      assert.equal((await app.post('/pay', { id: 'p4' })).error, 'HF_DB_UNREACHABLE none')
+      assert.match(
+        await doctor(),
+        new RegExp(`^citus fail: [^;]*:${second.port} cannot be reached[^;]*$`),
+      )
+    } finally {
+      for (const pid of all) process.kill(pid, 'SIGCONT')
+    }
+  })
+
   await t.test('doctor reports a tenant role that differs on a worker', async () => {
     await alterTenantRole(first, 'nologin')
     assert.match(await doctor(), /cannot be reached as bank_tenant/)

@@ -6,8 +6,8 @@
  *
  * Invariants:
  *   Q1. A message never contains a parameter value or a password. PostgreSQL's message is included
- *       only for SQLSTATE classes whose messages name columns, tables and constraints. The original
- *       error is in `cause`.
+ *       only for SQLSTATE classes whose messages name columns, tables, constraints or servers. The
+ *       original error is in `cause`.
  *   Q2. Every error maps to exactly one code in the catalog.
  *
  * Source: PostgreSQL 18, appendix A (error codes).
@@ -146,7 +146,7 @@ function classifyDriverError(driver: DriverError): readonly [Code, string] {
   if (known !== undefined) return known
   // Only the server sets `routine`, and these codes are then about a connection that it has made itself.
   if (/^0800[16]$/.test(driver.code) && driver.routine !== undefined)
-    return ['HF_DB_UNREACHABLE', 'the database could not reach a foreign server']
+    return ['HF_DB_UNREACHABLE', `the database could not reach a foreign server: ${driver.message}`]
   if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
   if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01')
     return ['HF_DB_STATEMENT_FAILED', driver.message]

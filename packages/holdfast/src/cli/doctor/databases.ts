@@ -193,12 +193,13 @@ async function checkCluster(
   config: Config,
   database: Database,
 ): Promise<Verdict> {
+  let problems
   try {
     await distribution.verifyService(service, database, replicaOptionsOf(config, service).size > 0)
+    problems = await distribution.inspect(service, database)
   } catch (error) {
     return fromError(error, 'fail')
   }
-  const problems = await distribution.inspect(service, database)
   if (problems.length === 0) return pass('every worker is reachable and fit for two-phase commit')
   const fixes = new Set(problems.map(({ fix }) => fix))
   return fail(problems.map(({ detail }) => detail).join('; '), [...fixes].join(' '))

@@ -130,6 +130,8 @@ export async function inspectCluster(
       const detail = 'the database has no Citus, so migrations skip their calls of its functions'
       return [{ detail, fix: 'Use the database of a Citus coordinator.' }]
     }
+    // The default is longer than this transaction, which could then not name a worker that hangs.
+    await tx.query(`set local citus.node_connection_timeout = '5s'`)
     const problems = await inspectWorkers(tx, coordinator)
     if (coordinator.neverRecovers)
       problems.push({
@@ -161,7 +163,7 @@ async function inspectWorkers(
     if (!success)
       return problem(
         `cannot be reached as ${role}`,
-        'Start it. If it runs, give that role LOGIN, admit it in pg_hba.conf, and put its password in pg_dist_authinfo.',
+        'Start it, or restart it if it hangs. If it answers, give that role LOGIN, admit it in pg_hba.conf, and put its password in pg_dist_authinfo.',
       )
     const { version, mayPrepare, isLogical, isExempt, old }: Worker = JSON.parse(result)
     return [

@@ -18,7 +18,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import { Deadline } from '../../base/time/index.ts'
 import { sleep, type World } from '../../base/world/index.ts'
 import { type ConnectionPool, databaseError, PooledConnection } from '../../db/index.ts'
-import { markLostWorker } from './connection.ts'
+import { normalizeError } from './errors.ts'
 import { UNFINISHED_SQLSTATE } from './install.ts'
 
 /** `hf.finish_commits` gives up after about a second, unless a worker does not answer at all. */
@@ -66,13 +66,13 @@ export class CommitBarrier {
     if (pauseMs > 0) await sleep(timers, pauseMs)
     this.#next = undefined
     this.#startedMs = clock.monotonicMs()
-    const round = this.#run().catch(explain)
+    const deadline = Deadline.in(clock, ROUND_MS_MAX)
+    const round = this.#run(deadline).catch((error: unknown) => explain(error, deadline))
     this.#running = round.catch(() => undefined)
     return round
   }
 
-  async #run(): Promise<void> {
-    const deadline = Deadline.in(this.#world.clock, ROUND_MS_MAX)
+  async #run(deadline: Deadline): Promise<void> {
     const connection = await this.#connections.acquire(ROUND_MS_MAX)
     const pooled = new PooledConnection(connection, deadline, this.#world.timers)
     try {
@@ -85,11 +85,14 @@ export class CommitBarrier {
   }
 }
 
-function explain(cause: unknown): never {
-  if (Object(cause).code !== UNFINISHED_SQLSTATE) throw databaseError(markLostWorker(cause))
+function explain(cause: unknown, deadline: Deadline): never {
+  const isUnfinished = Object(cause).code === UNFINISHED_SQLSTATE
+  if (!isUnfinished && !deadline.hasPassed()) throw databaseError(normalizeError(cause))
   throw new HoldfastError('HF_DB_UNREACHABLE', {
-    detail: String(Object(cause).message),
-    fix: 'Start that worker. The work continues by itself, and `holdfast doctor` lists what is left.',
+    detail: isUnfinished
+      ? String(Object(cause).message)
+      : `Citus did not confirm the earlier commits within ${ROUND_MS_MAX} ms, so one of its servers does not answer`,
+    fix: 'Run `holdfast doctor`, which names the server, and restart that. The work then continues by itself.',
     cause,
   })
 }

@@ -22,6 +22,7 @@ import {
 } from '../../db/index.ts'
 import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/index.ts'
 import type { Rows } from '../../model/index.ts'
+import { normalizeError } from './errors.ts'
 import { TWO_PHASE_SETTING } from './install.ts'
 
 const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'`
@@ -67,7 +68,7 @@ function adapt(connection: Connection): Connection {
       } catch (error) {
         rewriter.onFailure(sent.slice(all.length))
         const failed = sent[all.length]
-        throw failed?.params === undefined ? explainInScript(error, failed) : markLostWorker(error)
+        throw failed?.params === undefined ? explainInScript(error, failed) : normalizeError(error)
       } finally {
         let end = 0
         for (const { length } of groups) {
@@ -165,17 +166,6 @@ function explainInScript(error: unknown, failed: Sent | undefined): unknown {
     position: String(Array.from(failed.before).length + Number(position)),
     message: hint === undefined ? error.message : `${error.message}. ${hint}`,
   })
-}
-
-/** The routines of Citus that report a broken connection to a worker as internal_error. */
-const LOST_WORKER =
-  /^(?:ReportResultError|CheckRemoteTransactionsHealth|FinishRemoteTransactionPrepare)$/
-
-/** Gives such an error the SQLSTATE connection_failure, so that it counts as an outage and is retried. */
-export function markLostWorker(error: unknown): unknown {
-  const { code, routine } = Object(error)
-  const isLost = code === 'XX000' && LOST_WORKER.test(routine)
-  return isLost ? Object.assign(Object(error), { code: '08006' }) : error
 }
 
 function assertNoSetConfig(text: string): void {

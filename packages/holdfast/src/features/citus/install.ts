@@ -55,17 +55,22 @@ const CREATE_OBJECTS = `
 
   -- One caller recovers at a time, and its recovery also serves the others.
   create function hf.finish_commits() returns void ${AS_OWNER} as $$
-  declare pending text[];
+  declare pending text[]; has_recovered boolean := false;
   begin
     if not ${HAS_CITUS} then return; end if;
     pending := array(select gid from pg_dist_transaction where groupid in (select groupid from pg_dist_node));
     for attempt in 0..15 loop
       if cardinality(pending) = 0 then return; end if;
       if attempt > 0 then perform pg_sleep(least(0.001 * 2 ^ (attempt - 1), 0.1)); end if;
-      if pg_try_advisory_xact_lock(1752132708, 1) then perform recover_prepared_transactions(); end if;
+      has_recovered := pg_try_advisory_xact_lock(1752132708, 1);
+      if has_recovered then perform recover_prepared_transactions(); end if;
       pending := array(select gid from pg_dist_transaction intersect select unnest(pending));
     end loop;
     if cardinality(pending) = 0 then return; end if;
+    -- A recovery that hangs on one worker also leaves the rows of the others.
+    if not has_recovered then
+      raise sqlstate '${UNFINISHED_SQLSTATE}' using message = 'the recovery of Citus is waiting for one of its workers';
+    end if;
     raise sqlstate '${UNFINISHED_SQLSTATE}' using message = format('the Citus worker %s has not confirmed an earlier commit', (
       select min(nodename || ':' || nodeport) from pg_dist_node join pg_dist_transaction using (groupid)
       where gid = pending[1] and noderole = 'primary'));

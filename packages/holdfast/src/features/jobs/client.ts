@@ -24,11 +24,11 @@ import { decodeValue, jobValues } from './values.ts'
 /** Checks that the caller may use a job, and runs one operation on it. */
 export type WithJob = <T>(job: JobReference, work: (access: JobAccess) => Promise<T>) => Promise<T>
 
-/** Creates a `jobs` object. */
-export function createJobWriter(withJob: WithJob): JobWriter {
+/** Creates a `jobs` object, whose `get` and `list` use `toRead`. */
+export function createJobWriter(withJob: WithJob, toRead = withJob): JobWriter {
   return {
-    get: (job, id) => withJob(job, (access) => getJob(access, id)),
-    list: (job, options = {}) => withJob(job, (access) => listJobs(access, options)),
+    get: (job, id) => toRead(job, (access) => getJob(access, id)),
+    list: (job, options = {}) => toRead(job, (access) => listJobs(access, options)),
     cancel: (job, id) => withJob(job, (access) => cancelJob(access, id)),
     schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),
     unschedule: (job, id) => withJob(job, (access) => unscheduleJob(access, id)),

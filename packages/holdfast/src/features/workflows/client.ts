@@ -69,11 +69,14 @@ type SendResult = Awaited<ReturnType<WorkflowWriter['send']>>
 
 const { checkIdentifier, checkPage, invalidValue, serializeBounded } = workflowValues
 
-/** Creates a `workflows` object. */
-export function createWorkflowWriter(withWorkflow: WithWorkflow): WorkflowWriter {
+/** Creates a `workflows` object, whose `get` and `list` use `toRead`. */
+export function createWorkflowWriter(
+  withWorkflow: WithWorkflow,
+  toRead = withWorkflow,
+): WorkflowWriter {
   return {
-    get: (workflow, id) => withWorkflow(workflow, (access) => readRun(access, id)),
-    list: (workflow, options = {}) => withWorkflow(workflow, (access) => listRuns(access, options)),
+    get: (workflow, id) => toRead(workflow, (access) => readRun(access, id)),
+    list: (workflow, options = {}) => toRead(workflow, (access) => listRuns(access, options)),
     start: (workflow, input) => withWorkflow(workflow, (access) => startRun(access, input)),
     send: (workflow, id, type, payload) =>
       withWorkflow(workflow, (access) => send(access, id, type, payload)),

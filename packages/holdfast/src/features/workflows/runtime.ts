@@ -65,6 +65,9 @@ export class WorkflowRuntime {
         work(this.open(context, tx, workflow))
       const workflows = createWorkflowWriter(
         bind((workflow, work) => track(withWorkflow(workflow, work))),
+        bind((workflow, work) =>
+          track(whenVisible(context.database, withWorkflow(workflow, work))),
+        ),
       )
       return { members: { workflows } }
     },
