@@ -5,7 +5,7 @@ import { findGrowth, findSlowdowns, measurePerformance, MINUTE_MS, windowsOf } f
 /** The warm-up of a shorter run ends before the first rows expire. */
 const GROWTH_MINUTES_MIN = 12
 
-/** The windows of a shorter run have different operations, and too few requests for a stable p99. */
+/** The windows of a shorter run have different operations, and too few minutes to show a trend. */
 const COMPARISON_MINUTES_MIN = 60
 
 const FAILED_RATIO_MAX = 0.001
@@ -37,16 +37,15 @@ export function judge(recording: Recording, minutes: number): Report {
         `${panel}: ${name} keeps growing (${levels.map((each) => each.toFixed(1)).join(', ')})`,
       )
   }
-  const [first, last] = windows.toSpliced(1, windows.length - 2).map((window) => {
+  for (const window of windows.toSpliced(1, windows.length - 2)) {
     const measured = measurePerformance(latencies, window)
     summary.push(
       `Minutes ${window.fromMs / MINUTE_MS} to ${window.toMs / MINUTE_MS}: ${measured.perSecond.toFixed(1)} requests per second, p99 ${Math.round(measured.p99Ms)} ms.`,
     )
-    return measured
-  })
-  if (first !== undefined && last !== undefined && minutes >= COMPARISON_MINUTES_MIN)
+  }
+  if (minutes >= COMPARISON_MINUTES_MIN)
     violations.push(
-      ...findSlowdowns(first, last).map((name) => `${name} is over 20% worse at the end`),
+      ...findSlowdowns(latencies, windows).map((name) => `${name} is over 20% worse at the end`),
     )
   else summary.push('The run was too short to check for slowdown.')
   return { violations, summary }

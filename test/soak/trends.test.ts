@@ -48,17 +48,63 @@ test('a measurement that has stopped is an error', () => {
   assert.throws(() => findGrowth(sample(() => 1).slice(0, 900), windows, TOLERANCE), /no samples/)
 })
 
-test('the last ten minutes may be at most 20% worse than minutes 10 to 20', () => {
-  const [first, , , , last] = windows
-  assert.deepEqual(first, { fromMs: 10 * MINUTE_MS, toMs: 20 * MINUTE_MS })
-  assert.deepEqual(last, { fromMs: 50 * MINUTE_MS, toMs: 60 * MINUTE_MS })
-  const compare = (points: Point[]) =>
-    findSlowdowns(measurePerformance(points, first), measurePerformance(points, last))
+/** An hour with 210 requests a minute. Every fifth minute is slower, and one minute in ten has a stall. */
+function noisyHour(
+  seed: number,
+  slowdown: Shape = () => 1,
+  tailSlowdown: Shape = () => 1,
+): Point[] {
+  let state = seed * 1_000_003
+  const random = (): number => (state = (state * 48_271) % 2_147_483_647) / 2_147_483_647
+  return Array.from({ length: 60 }, (_, minute) => {
+    const stallMs = random() < 0.1 ? 400 * random() : 0
+    return Array.from({ length: 210 }, (__, index): Point => {
+      const tailMs = -25 * Math.log(random()) * tailSlowdown(minute) + (index < 20 ? stallMs : 0)
+      const ms = (15 + tailMs) * (minute % 5 === 0 ? 1.5 : 1) * slowdown(minute)
+      return [(minute + index / 210) * MINUTE_MS, ms]
+    })
+  }).flat()
+}
 
-  assert.deepEqual(compare(sample((minute) => (minute > 59 ? 119 : 100))), [])
-  assert.deepEqual(compare(sample((minute) => (minute > 59 ? 121 : 100))), ['p99'])
-  assert.deepEqual(compare(sample(() => 100).slice(0, -39)), [])
-  assert.deepEqual(compare(sample(() => 100).slice(0, -41)), ['throughput'])
+const countHours = (isCounted: (seed: number) => boolean): number =>
+  Array.from({ length: 100 }, (_, index) => index + 1).filter(isCounted).length
+
+test('noise is rarely taken for a slowdown, although it often raises the last p99 by 20%', () => {
+  const hasWorseP99 = (seed: number): boolean => {
+    const hour = noisyHour(seed)
+    const [first = 0, , , , last = 0] = windows.map((each) => measurePerformance(hour, each).p99Ms)
+    return last > 1.2 * first
+  }
+
+  assert.ok(countHours(hasWorseP99) >= 10)
+  assert.ok(countHours((seed) => findSlowdowns(noisyHour(seed), windows).length > 0) <= 1)
+})
+
+const PLANTED: Record<string, readonly [all: Shape, tail?: Shape]> = {
+  'a steady slowdown of 50% per hour': [(minute) => 1 + minute / 120],
+  'a step of 40% after half an hour': [(minute) => (minute < 35 ? 1 : 1.4)],
+  'a slowdown that begins after 40 minutes': [(minute) => 1 + Math.max(0, minute - 40) / 30],
+  'a tail that doubles': [() => 1, (minute) => 1 + minute / 60],
+}
+
+for (const [name, shapes] of Object.entries(PLANTED))
+  test(`${name} is found in the same noise`, () => {
+    const found = countHours(
+      (seed) => findSlowdowns(noisyHour(seed, ...shapes), windows).length > 0,
+    )
+
+    assert.ok(found >= 95, `It was found in ${found} of 100 runs.`)
+  })
+
+test('the last ten minutes may have at most 20% fewer requests than minutes 10 to 20', () => {
+  const without = (count: number) =>
+    findSlowdowns(
+      sample(() => 100).filter((_, index) => index < 1_000 || index % 20 >= count),
+      windows,
+    )
+
+  assert.deepEqual(without(3), [])
+  assert.deepEqual(without(5), ['throughput'])
 })
 
 test('the constants that the soak test shortens still exist', () => {

@@ -11,6 +11,14 @@ export const MINUTE_MS = 60_000
 const WINDOWS = 5
 const SLOWDOWN_MAX = 0.2
 
+/** The test's dumps, restarts and overrides repeat after this many minutes. */
+const CYCLE_MINUTES = 5
+
+/** Without a trend, a standard score exceeds this in one of 200 runs. */
+const TREND_SCORE_MIN = 2.58
+
+const LATENCY_PERCENTILES = { 'median latency': 0.5, 'p99 latency': 0.99 }
+
 /** A value, and the time since the load began. */
 export type Point = readonly [atMs: number, value: number]
 
@@ -43,7 +51,7 @@ export function valuesIn(points: readonly Point[], { fromMs, toMs }: Window): nu
 
 /** Throws without values, so that a measurement that has stopped cannot pass. */
 export function percentile(values: readonly number[], ratio: number): number {
-  const sorted = values.toSorted((a, b) => a - b)
+  const sorted = Float64Array.from(values).toSorted()
   return sorted[Math.ceil(ratio * sorted.length) - 1] ?? assert.fail('a window has no samples')
 }
 
@@ -73,10 +81,50 @@ export function measurePerformance(latencies: readonly Point[], window: Window):
   return { perSecond: values.length / seconds, p99Ms: percentile(values, 0.99) }
 }
 
-/** Names what has become more than 20% worse. */
-export function findSlowdowns(first: Performance, last: Performance): readonly string[] {
+/**
+ * Names what is more than 20% worse in the last window than in the first. The windows must be whole minutes.
+ *
+ * A few slow requests decide a percentile, so a latency must also rise more steadily than chance explains.
+ */
+export function findSlowdowns(
+  latencies: readonly Point[],
+  windows: readonly Window[],
+): readonly string[] {
+  const byMinute = Map.groupBy(latencies, ([atMs]) => Math.floor(atMs / MINUTE_MS))
+  const minutes = windows.map(({ fromMs, toMs }) =>
+    Array.from({ length: (toMs - fromMs) / MINUTE_MS }, (_, index) =>
+      (byMinute.get(fromMs / MINUTE_MS + index) ?? []).map(([, ms]) => ms),
+    ),
+  )
+  const counts = minutes.map((window) => window.flat().length)
+  const slower = Object.entries(LATENCY_PERCENTILES).filter(([, ratio]) => {
+    const levels = minutes.map((window) => window.map((values) => percentile(values, ratio)))
+    const medians = levels.map((window) => percentile(window, 0.5))
+    return changeOf(medians) > SLOWDOWN_MAX && trendScore(levels.flat()) > TREND_SCORE_MIN
+  })
   return [
-    ...(last.perSecond < first.perSecond * (1 - SLOWDOWN_MAX) ? ['throughput'] : []),
-    ...(last.p99Ms > first.p99Ms * (1 + SLOWDOWN_MAX) ? ['p99'] : []),
+    ...(changeOf(counts) < -SLOWDOWN_MAX ? ['throughput'] : []),
+    ...slower.map(([name]) => name),
   ]
+}
+
+function changeOf(levels: readonly number[]): number {
+  return (levels.at(-1) ?? 0) / (levels[0] ?? 0) - 1
+}
+
+/**
+ * Returns the standard score of the seasonal Kendall test for one value per minute. It counts how often a later value
+ * exceeds an earlier one at the same point of the cycle, so the size of an outlier does not matter.
+ *
+ * Source: Hirsch, Slack and Smith, Techniques of trend analysis for monthly water quality data, 1982.
+ */
+function trendScore(values: readonly number[]): number {
+  let [sum, variance] = [0, 0]
+  for (const season of Map.groupBy(values, (_, minute) => minute % CYCLE_MINUTES).values()) {
+    for (const [index, later] of season.entries())
+      for (const earlier of season.slice(0, index)) sum += Math.sign(later - earlier)
+    const { length } = season
+    variance += (length * (length - 1) * (2 * length + 5)) / 18
+  }
+  return sum / Math.sqrt(variance)
 }
