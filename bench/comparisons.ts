@@ -1,10 +1,35 @@
-/** The five comparisons with which the performance page starts. */
+/** The comparisons on the performance page. */
 import type { Comparison } from './method/page.ts'
 
 const BY_HAND = { subject: 'fastify + pg' }
 
 /** The comparisons, in the order of the chart. */
 export const comparisons: readonly Comparison[] = [
+  {
+    title: 'An order and its job',
+    benchmark: 'jobs',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [
+      { label: 'against pg-boss', subject: 'holdfast', reference: { subject: 'pg-boss' } },
+      {
+        label: 'against Graphile Worker',
+        subject: 'holdfast',
+        reference: { subject: 'graphile-worker' },
+      },
+      { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
+    ],
+  },
+  {
+    title: 'A workflow of three local steps',
+    benchmark: 'workflows',
+    rate: 'localRate',
+    cpu: 'localTotalUs',
+    rows: [
+      { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
+      { label: 'against Restate', subject: 'holdfast', reference: { subject: 'restate' } },
+    ],
+  },
   {
     title: 'A money transfer, against hand-written Fastify and pg',
     benchmark: 'transfer',
@@ -14,6 +39,13 @@ export const comparisons: readonly Comparison[] = [
       { label: 'the same handler', subject: 'holdfast', reference: BY_HAND },
       { label: 'with tx.defer', subject: 'holdfast, defer', reference: BY_HAND },
     ],
+  },
+  {
+    title: 'The same with a JWT, tenants and telemetry',
+    benchmark: 'transfer-production',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [{ label: 'against hand-written code', subject: 'holdfast', reference: BY_HAND }],
   },
   {
     title: 'An order and its event',
@@ -30,30 +62,10 @@ export const comparisons: readonly Comparison[] = [
     ],
   },
   {
-    title: 'A workflow of three local steps',
-    benchmark: 'workflows',
-    rate: 'localRate',
-    cpu: 'localTotalUs',
-    rows: [
-      { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
-      { label: 'against Restate', subject: 'holdfast', reference: { subject: 'restate' } },
-    ],
-  },
-  {
-    title: 'Loading a stream and appending an event',
-    benchmark: 'streams',
-    rate: 'rate',
-    cpu: 'totalUs',
-    rows: [{ label: 'against Emmett', subject: 'holdfast', reference: { subject: 'emmett' } }],
-  },
-  {
-    title: 'A sharded command, against an unsharded one',
-    benchmark: 'shards',
-    rate: 'rate',
-    cpu: 'totalUs',
-    rows: [
-      { label: 'with a generated key', subject: 'holdfast', reference: 'baseline' },
-      { label: "with the caller's key", subject: "holdfast, caller's key", reference: 'baseline' },
-    ],
+    title: 'Starting a service',
+    benchmark: 'startup',
+    rate: 'ms',
+    cpu: 'cpuMs',
+    rows: [{ label: 'against Fastify', subject: 'holdfast', reference: { subject: 'fastify' } }],
   },
 ]

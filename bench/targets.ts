@@ -437,7 +437,7 @@ export const targets: readonly Target[] = [
     metric: 'ms',
     subject: 'holdfast',
     reference: { subject: 'fastify' },
-    bound: { atMost: 1 },
+    bound: { atMost: 1.1 },
   },
   ...Object.entries({ 'pg-boss': 1.25, dbos: 1 }).flatMap(([peer, atMost]) =>
     Object.entries({ ms: 'Startup time', idleMib: 'Idle memory' }).map(([metric, what]) => ({

@@ -4,8 +4,14 @@ import { test } from 'node:test'
 import { benchmarks } from '../benchmarks.ts'
 import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
-import { type Comparison, renderComparisonChart, type Target, updatePage } from './page.ts'
-import { CHART_FILE, PAGE_FILE, readResults, type Results } from './results.ts'
+import {
+  type Comparison,
+  renderComparisonChart,
+  type Target,
+  updateComparisons,
+  updateTargets,
+} from './page.ts'
+import { CHART_FILE, PAGE_FILE, readResults, type Results, TARGETS_FILE } from './results.ts'
 
 const page = readFileSync(PAGE_FILE, 'utf8')
 
@@ -33,9 +39,7 @@ function results(cpu: readonly number[]): Results {
 }
 
 function row(of: Target, saved: Results): string | undefined {
-  return /^\| `call` \| CPU \| (.*) \|$/m.exec(
-    updatePage(page, { comparisons: [], targets: [of] }, saved),
-  )?.[1]
+  return /^\| `call` \| CPU \| (.*) \|$/m.exec(updateTargets(page, [of], saved))?.[1]
 }
 
 test('a target without a saved result is shown as not measured', () => {
@@ -69,7 +73,7 @@ test('a comparison shows throughput as an advantage, and CPU time as a cost', ()
   }
   const saved = results([200, 200, 200])
 
-  const updated = updatePage(page, { comparisons: [comparison], targets: [] }, saved)
+  const updated = updateComparisons(page, [comparison], saved)
 
   assert.ok(
     updated.includes('| A call | by hand | 0.5 | 2 |\n|  | a peer | not measured | not measured |'),
@@ -98,10 +102,17 @@ test('every target and comparison names an existing benchmark, metric and subjec
 
 const withoutPadding = (text: string): string => text.replaceAll(/ +|-{3,}/g, '')
 
-test('the performance page matches the saved results', () => {
-  const expected = updatePage(page, { comparisons, targets }, readResults())
+test('both pages match the saved results', () => {
+  const ofTargets = readFileSync(TARGETS_FILE, 'utf8')
+  const expected =
+    updateComparisons(page, comparisons, readResults()) +
+    updateTargets(ofTargets, targets, readResults())
 
-  assert.equal(withoutPadding(page), withoutPadding(expected), 'Run `npm run bench:page`.')
+  assert.equal(
+    withoutPadding(page + ofTargets),
+    withoutPadding(expected),
+    'Run `npm run bench:page`.',
+  )
   assert.equal(
     readFileSync(CHART_FILE, 'utf8'),
     renderComparisonChart(comparisons, readResults()),

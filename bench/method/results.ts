@@ -5,7 +5,7 @@ import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'
 import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
-import { CHART_NAME, renderComparisonChart, updatePage } from './page.ts'
+import { CHART_NAME, renderComparisonChart, updateComparisons, updateTargets } from './page.ts'
 import { ROOT } from './paths.ts'
 import { round } from './report.ts'
 import type { Run } from './rounds.ts'
@@ -23,6 +23,9 @@ const RESULTS_FILE = join(ROOT, 'bench', 'results.json')
 
 /** The page that presents the results. */
 export const PAGE_FILE = join(ROOT, 'docs', 'design', 'performance.md')
+
+/** The page that compares the results with our own targets. */
+export const TARGETS_FILE = join(ROOT, 'bench', 'targets.md')
 
 /** The chart with which the page starts. */
 export const CHART_FILE = join(dirname(PAGE_FILE), CHART_NAME)
@@ -47,15 +50,13 @@ export function saveRun(name: string, run: Run): void {
   writePage()
 }
 
-/** Regenerates the chart and the tables of `docs/design/performance.md` from the saved runs. */
+/** Regenerates the chart and the tables of both pages from the saved runs. */
 export function writePage(): void {
   const results = readResults()
   writeFileSync(CHART_FILE, renderComparisonChart(comparisons, results))
-  writeFileSync(
-    PAGE_FILE,
-    updatePage(readFileSync(PAGE_FILE, 'utf8'), { comparisons, targets }, results),
-  )
-  execute('oxfmt', PAGE_FILE)
+  writeFileSync(PAGE_FILE, updateComparisons(readFileSync(PAGE_FILE, 'utf8'), comparisons, results))
+  writeFileSync(TARGETS_FILE, updateTargets(readFileSync(TARGETS_FILE, 'utf8'), targets, results))
+  execute('oxfmt', PAGE_FILE, TARGETS_FILE)
 }
 
 function execute(command: string, ...args: readonly string[]): string {
