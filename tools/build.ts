@@ -6,10 +6,11 @@
  * loads a few files much faster than several hundred (ADR 0075).
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, globSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { buildSync } from 'esbuild'
 import { buildConsole } from '../packages/console/build.ts'
+import { collectPackagedDocs } from './packaged-docs.ts'
 
 const RUNTIME = 'packages/holdfast'
 /** The runtime's modules that are loaded by their path, and are not in its `exports`. */
@@ -42,8 +43,16 @@ execFileSync(
   { stdio: 'inherit' },
 )
 cpSync('LICENSE', 'packages/create-holdfast/LICENSE')
-rmSync('packages/dev/docs', { recursive: true, force: true })
-cpSync('docs', 'packages/dev/docs', { recursive: true })
+writeDocs('packages/dev')
+
+/** Replaces the documentation in a package's folder. */
+function writeDocs(folder: string): void {
+  for (const path of globSync(`${folder}/{*.md,docs,examples}`)) rmSync(path, { recursive: true })
+  for (const [path, content] of collectPackagedDocs()) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true })
+    writeFileSync(join(folder, path), content)
+  }
+}
 
 /** Writes each entry point to its usual place in `dist`, and the code that they share to `dist/chunks`. */
 function bundleRuntime(): void {

@@ -14,8 +14,8 @@ const NEVER = /\.test\.(js|d\.ts)$|(^|\/)(\.|node_modules\/)/
 const PACKAGES: Readonly<Record<string, { allowed: readonly RegExp[]; bytesMax: number }>> = {
   holdfast: { allowed: [CODE, /^bin\/holdfast\.js$/], bytesMax: 3_800_000 },
   'holdfast-dev': {
-    allowed: [CODE, /^docs\/.+\.(md|svg|webp|json)$/],
-    bytesMax: 5_000_000,
+    allowed: [CODE, /^docs\/.+\.(md|svg|webp|json)$/, /^examples\//, /^[A-Z]+\.md$/],
+    bytesMax: 5_500_000,
   },
   'holdfast-console': {
     allowed: [/^dist\/([\w-]+\.(html|js|css|svg|woff2)|third-party-licenses\.txt)$/],

@@ -325,7 +325,7 @@ function addAnalysisCommands(cli: Command): void {
 
 const DEPLOY_SETTINGS = `
 Settings are read from holdfast.deploy.json, next to system.ts or else package.json.
-Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs`
+Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs/operate`
 
 function addDeploymentCommands(cli: Command): void {
   for (const [target, description] of [
