@@ -16,7 +16,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Build: inFolder(
     'build',
-    'services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services customer-urls openapi-import other-languages serialization',
+    'services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services customer-urls other-languages serialization',
   ),
   Test: inFolder(
     'test',
@@ -39,7 +39,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
 }
 const REFERENCES = inFolder(
   'reference',
-  'limitations api cli configuration errors findings wire-protocol glossary support',
+  'limitations services background-work data api cli configuration errors findings wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

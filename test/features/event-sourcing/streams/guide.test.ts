@@ -1,4 +1,4 @@
-/** Tests what the event sourcing guide tells operators: erasing a person, and looking at a stream. */
+/** Tests what the event sourcing documentation tells operators: erasing a person, and looking at a stream. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
@@ -8,9 +8,9 @@ import { runOnHost } from '../../../support/operations.ts'
 import { open, account } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
-const guide = readFileSync('docs/build/event-sourcing.md', 'utf8')
+const guide = readFileSync('docs/reference/data.md', 'utf8')
 
-/** Imports the guide's code, with this folder's stream and batches of two. */
+/** Imports the reference's code, with this folder's stream and batches of two. */
 async function importRecipe() {
   const source = (/\/\/ file: customers\.ts\n([^]*?)```/.exec(guide)?.[1] ?? assert.fail())
     .replace('./account.ts', import.meta.resolve('./accounts.ts'))
