@@ -90,7 +90,10 @@ async function installTools(packages: string): Promise<string> {
 }
 
 function writeDocumentedFile({ folder }: Project, name: string): void {
-  const blocks = blocksOf(readFileSync(join(ROOT, 'docs/start/install.md'), 'utf8'))
+  const blocks = blocksOf(readFileSync(join(ROOT, 'docs/reference/installation.md'), 'utf8'))
   const block = blocks.find(({ text }) => text.startsWith(`# ${name}\n`))
-  writeFileSync(join(folder, name), block?.text ?? assert.fail(`install.md does not show ${name}.`))
+  writeFileSync(
+    join(folder, name),
+    block?.text ?? assert.fail(`installation.md does not show ${name}.`),
+  )
 }

@@ -22,7 +22,7 @@ export async function followTutorial(project: Project): Promise<void> {
   assert.match(create?.text ?? '', /npm run create -- \.\.\/shop --db sql\n/)
   let dev: DevServer | undefined
   try {
-    for (const block of blocks.filter(({ info }) => info !== 'text')) {
+    for (const block of blocks.filter(isStep)) {
       const [, failure] = /^fails: (.+)/.exec(block.comment) ?? []
       if (block.info !== 'sh') writeFile(project, block)
       else if (block.text === 'npm run dev\n') dev = await project.dev()
@@ -38,6 +38,11 @@ export async function followTutorial(project: Project): Promise<void> {
   } finally {
     await dev?.stop()
   }
+}
+
+/** Output and excerpts of the template are only there to be read. */
+function isStep({ info, comment }: Block): boolean {
+  return info !== 'text' && !comment.startsWith('excerpt ')
 }
 
 function writeFile({ folder }: Project, { info, text, line }: Block): void {

@@ -141,6 +141,16 @@ test('the README has at most 160 lines', () => {
   assert.ok(lines <= 160, `README.md has ${lines} lines.`)
 })
 
+test("the newcomer's path has at most 8,000 words, and its pages teach no advanced feature", () => {
+  const steps = linksOf(sectionsOf(page('README.md')).get('Learn it in an hour') ?? '').slice(0, 5)
+  const words = ['README.md', ...steps].flatMap((path) => page(path).trim().split(/\s+/))
+
+  assert.equal(steps.at(-1), 'docs/operate/deploy.md')
+  assert.ok(words.length <= 8_000, `The path has ${words.length} words.`)
+  for (const path of steps)
+    assert.doesNotMatch(page(path), /shard|leader|event.sourcing|reconcil|broker|kafka/i, path)
+})
+
 test('every ADR is listed and has all sections, and every cited ADR exists', () => {
   const decisions = read('docs/adr/0*.md')
   const index = page('docs/adr/README.md')

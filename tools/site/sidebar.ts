@@ -12,7 +12,7 @@ type Item = DefaultTheme.SidebarItem
 const GUIDES: Readonly<Record<string, readonly string[]>> = {
   'Get started': inFolder(
     'start',
-    'install tutorial library from-other-queues development concepts market comparison',
+    'install library tutorial concepts development from-other-queues market comparison',
   ),
   Build: inFolder(
     'build',
@@ -39,7 +39,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
 }
 const REFERENCES = inFolder(
   'reference',
-  'limitations services background-work data api cli configuration errors findings wire-protocol glossary support',
+  'limitations installation library deployment services background-work data api cli configuration errors findings wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

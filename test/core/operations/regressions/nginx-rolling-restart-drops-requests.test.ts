@@ -1,6 +1,6 @@
 /**
- * Runs the recipes of docs/operate/deploy.md: its entry point, its shell commands and its nginx
- * configuration. Only addresses, paths and the shutdown delay differ from the page.
+ * Runs the recipes of the deployment guide and its reference: the entry point, the shell commands and the nginx
+ * configuration. Only addresses, paths and the shutdown delay differ from the pages.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -17,7 +17,9 @@ import { type Site, startNginx } from '../../../support/nginx-server.ts'
 import { project } from '../../../support/sim-project.ts'
 import { createCa, issueFor, SecretVolumes } from '../../../support/test-pki.ts'
 
-const GUIDE = readFileSync('docs/operate/deploy.md', 'utf8')
+const GUIDE = ['docs/operate/deploy.md', 'docs/reference/deployment.md']
+  .map((path) => readFileSync(path, 'utf8'))
+  .join('\n')
 
 /** Returns the code block that contains `text`. */
 function block(text: string): string {
