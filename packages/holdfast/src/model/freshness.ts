@@ -1,5 +1,5 @@
 /**
- * The consistency levels that a query can declare (`docs/build/read-replicas.md`).
+ * The consistency levels that a query can declare (`docs/build/consistency.md`).
  */
 import { HoldfastError } from '../base/errors/index.ts'
 import { type Duration, durationMs } from '../base/time/index.ts'

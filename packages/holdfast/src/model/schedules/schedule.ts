@@ -25,7 +25,7 @@ export interface ScheduleOptions extends Pick<QueueOptions, 'retry'> {
   readonly cron: string
   /**
    * The IANA time zone of the expression. A fixed time of day that daylight saving time skips runs
-   * when the gap ends, and one that it repeats runs the first time. See `docs/build/schedules.md`.
+   * when the gap ends, and one that it repeats runs the first time. See `docs/reference/background-work.md`.
    *
    * @defaultValue 'UTC'
    */
