@@ -30,16 +30,16 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Deploy: inFolder(
     'operate',
-    'deploy containers kubernetes public-port mutual-tls postgres quorum kafka nats redis doctor',
+    'deploy containers kubernetes public-port mutual-tls postgres quorum brokers kafka doctor',
   ),
   Operate: inFolder(
     'operate',
-    'runbooks overrides console observability metrics slos backup-and-restore upgrades scaling shard-moves hot-shards',
+    'runbooks overrides console observability slos backup-and-restore upgrades scaling shard-moves',
   ),
 }
 const REFERENCES = inFolder(
   'reference',
-  'limitations installation library deployment services background-work data api cli configuration errors findings wire-protocol glossary support',
+  'limitations installation library deployment services background-work data api cli configuration errors operations metrics findings wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

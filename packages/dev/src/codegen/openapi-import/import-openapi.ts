@@ -1,6 +1,6 @@
 /**
  * Generates the contract of an external service from its OpenAPI 2.0, 3.0 or 3.1 document, as one
- * TypeScript module. See `docs/build/openapi-import.md`.
+ * TypeScript module. See `docs/build/external-services.md`.
  *
  * Invariants:
  *   O1. Each selected operation is either in the module or listed in `warnings` with a reason.
