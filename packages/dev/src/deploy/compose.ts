@@ -59,13 +59,14 @@ export function generateCompose(
       sum + countConnections(each, poolSizeOf(each), listProcessGroups(each).length + 1),
     SPARE_CONNECTIONS,
   )
+  const migrations = workloads.map(migrationNameOf)
   const containers = [
     ['postgres', createPostgres(connections)] as const,
     ...workloads.flatMap((each) => [
-      [`${each.name}-migrate`, createMigration(each, folder)] as const,
+      [migrationNameOf(each), createMigration(each, folder)] as const,
       ...listProcessGroups(each).map((group) => {
         const position = group.isWorker ? -1 : published.indexOf(each)
-        return [group.name, createService(group.workload, position)] as const
+        return [group.name, createService(group.workload, position, migrations)] as const
       }),
     ]),
   ]
@@ -88,6 +89,10 @@ export function generateCompose(
       ...variableNotes(workloads),
     ],
   }
+}
+
+function migrationNameOf({ name }: Workload): string {
+  return `${name}-migrate`
 }
 
 function poolSizeOf({ settings }: Workload): number {
@@ -120,7 +125,11 @@ function createMigration(workload: Workload, folder: string): object {
 }
 
 /** `position` is the service's place among those with public routes, or -1. */
-function createService(workload: Workload, position: number): object {
+function createService(
+  workload: Workload,
+  position: number,
+  migrations: readonly string[],
+): object {
   const { name, service, secrets, optionalSecrets, shutdownSeconds } = workload
   const values = {
     ...networkEnvironment(workload, (callee) => `https://${callee}:${PORTS.internal}`),
@@ -139,7 +148,10 @@ function createService(workload: Workload, position: number): object {
     },
     secrets: ['ca.crt', `${name}.pem`],
     ports: position === -1 ? undefined : [`127.0.0.1:${hostPort}:${PORTS.public}`],
-    depends_on: { [`${name}-migrate`]: { condition: 'service_completed_successfully' } },
+    // Waiting only for its own migration would start a part of a release that has failed.
+    depends_on: Object.fromEntries(
+      migrations.map((each) => [each, { condition: 'service_completed_successfully' }]),
+    ),
     healthcheck: {
       test: ['CMD', 'node', '-e', probe],
       interval: '5s',
