@@ -101,7 +101,7 @@ test('every series exists from the start, and no request adds one', async () => 
 test('a scrape has the documented process metrics, and shows a blocked event loop', async () => {
   const port = await freePorts(1)
   await using _ = await start({ HOLDFAST_METRICS_PORT: String(port) })
-  const rows = readFileSync('docs/operate/metrics.md', 'utf8').matchAll(
+  const rows = readFileSync('docs/reference/metrics.md', 'utf8').matchAll(
     /^\| `((?:process|nodejs)_\w+)`/gm,
   )
 

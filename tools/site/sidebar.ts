@@ -20,7 +20,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Test: inFolder(
     'test',
-    'testing stubs conform generated-workloads simulation simulate-existing sim-compatibility map check shard-rehearsal',
+    'testing stubs simulation generated-workloads simulate-existing shard-rehearsal check map conform',
   ),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),
@@ -39,7 +39,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
 }
 const REFERENCES = inFolder(
   'reference',
-  'limitations installation library deployment services background-work data api cli configuration errors operations metrics findings wire-protocol glossary support',
+  'limitations installation library deployment services background-work data api cli configuration errors operations metrics findings simulator wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {

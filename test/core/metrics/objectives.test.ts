@@ -161,7 +161,7 @@ test('the map warns about an objective that its dependencies cannot support', ()
 })
 
 test('the reference lists exactly the metrics that exist', () => {
-  const rows = readFileSync('docs/operate/metrics.md', 'utf8').matchAll(
+  const rows = readFileSync('docs/reference/metrics.md', 'utf8').matchAll(
     /^\| `([a-z_]+)` +\| `([\w.]+)`/gm,
   )
 

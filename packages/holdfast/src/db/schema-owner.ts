@@ -207,7 +207,7 @@ async function assertNotElsewhere(
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
-    fix: `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#roles-and-their-settings).`,
+    fix: `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).`,
   })
 }
 

@@ -53,7 +53,7 @@ export function readMetricsSettings(
   if (problems.length === 0) return settings
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables. For another exporter or protocol, register your own MeterProvider first (docs/operate/metrics.md).',
+    fix: 'Correct the variables. For another exporter or protocol, register your own MeterProvider first (docs/operate/observability.md).',
   })
 }
 

@@ -1,7 +1,7 @@
 /**
  * Entry point of `holdfast/nats`, which delivers a system's events through NATS JetStream.
  *
- * @see docs/operate/nats.md for its guarantees and limitations.
+ * @see docs/operate/brokers.md for its guarantees and limitations.
  */
 import type { NodeConnectionOptions } from '@nats-io/transport-node'
 import { type BrokerFactory, createQueuedBroker, defaultBrokerPrefix } from '../../events/index.ts'

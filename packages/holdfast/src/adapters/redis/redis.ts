@@ -1,7 +1,7 @@
 /**
  * Entry point of `holdfast/redis`, which delivers a system's events through Redis Streams.
  *
- * @see docs/operate/redis.md for its guarantees and limitations.
+ * @see docs/operate/brokers.md for its guarantees and limitations.
  */
 import { type BrokerFactory, createQueuedBroker, defaultBrokerPrefix } from '../../events/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'

@@ -1,6 +1,6 @@
 /**
  * The definition of every metric, and the one function that derives its Prometheus name. The
- * endpoint, the alert rules, the dashboards and the reference in `docs/operate/metrics.md` all follow it.
+ * endpoint, the alert rules, the dashboards and the reference in `docs/reference/metrics.md` all follow it.
  *
  * A metric has the name that the OpenTelemetry semantic conventions give it, where there is one.
  */
