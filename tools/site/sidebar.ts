@@ -12,15 +12,15 @@ type Item = DefaultTheme.SidebarItem
 const GUIDES: Readonly<Record<string, readonly string[]>> = {
   'Get started': inFolder(
     'start',
-    'install tutorial library from-other-queues development concepts market comparison',
+    'install library tutorial concepts development from-other-queues market comparison',
   ),
   Build: inFolder(
     'build',
-    'services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services customer-urls openapi-import other-languages serialization',
+    'services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules leaders dependencies external-services customer-urls other-languages serialization',
   ),
   Test: inFolder(
     'test',
-    'testing stubs conform generated-workloads simulation simulate-existing sim-compatibility map check shard-rehearsal',
+    'testing stubs simulation generated-workloads simulate-existing shard-rehearsal check map conform',
   ),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),
@@ -30,16 +30,16 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Deploy: inFolder(
     'operate',
-    'deploy containers kubernetes public-port mutual-tls postgres quorum kafka nats redis doctor',
+    'deploy containers kubernetes public-port mutual-tls postgres quorum brokers kafka doctor',
   ),
   Operate: inFolder(
     'operate',
-    'runbooks overrides console observability metrics slos backup-and-restore upgrades scaling shard-moves hot-shards',
+    'runbooks overrides console observability slos backup-and-restore upgrades scaling shard-moves',
   ),
 }
 const REFERENCES = inFolder(
   'reference',
-  'limitations api cli configuration errors findings wire-protocol glossary support',
+  'limitations installation library deployment services background-work data api cli configuration errors operations metrics findings simulator wire-protocol glossary support',
 )
 
 function inFolder(folder: string, names: string): readonly string[] {
