@@ -33,11 +33,14 @@ const Cursor = z
 
 const store = contract('store', {
   echo: query({ input: Text, output: z.unknown(), http: { route: 'POST /echo' } }),
+  since: query({ input: z.object({ cursor: Cursor }), output: z.unknown() }),
 })
-const toStore = edge(store, { deadline: '50s' })
+const toStore = edge(store, { deadline: '50s', only: 'all' })
 const storeService = service(store, database, {
   authorize: { echo: 'anyone' },
   handlers: {
+    since: async ({ tx, input }) =>
+      (await tx.query('select $1::timestamptz, $2::int', input.cursor)).rowCount,
     echo: async ({ tx, input }) => {
       if (input.texts.includes('bug')) throw new Error('a bug')
       return (await tx.query('select $1::text[], $2::jsonb', [input.texts, JSON.stringify(input)]))
@@ -60,6 +63,11 @@ const shows = contract(
       output: z.unknown(),
       http: { route: 'POST /list' },
     }),
+    relay: query({
+      input: z.object({ cursor: z.string() }),
+      output: z.unknown(),
+      http: { route: 'POST /relay' },
+    }),
     forward: query({ input: Text, output: z.unknown(), http: { route: 'POST /forward' } }),
   },
   { principal: z.object({ id: z.string() }) },
@@ -76,7 +84,7 @@ const showService = service(shows, database, {
         credential === use(settings).KEY ? { id: 'ada' } : undefined,
     }),
   ],
-  authorize: { book: 'authenticated', list: 'anyone', forward: 'anyone' },
+  authorize: { book: 'authenticated', list: 'anyone', relay: 'anyone', forward: 'anyone' },
   handlers: {
     book: ({ refuse, response }) => {
       response.setCookie('waiting', 'yes')
@@ -96,6 +104,7 @@ const showService = service(shows, database, {
         },
         keyOf: ({ position, id }) => [position, id],
       }),
+    relay: withCalls(({ call, input }) => call(toStore.since, input)),
     forward: withCalls(({ call, input }) => call(toStore.echo, input)),
   },
 })
@@ -167,6 +176,15 @@ describe('a mounted API', () => {
 
     assert.deepEqual(pages, ['6,5', '4,3', '2,1'])
     assert.deepEqual((await post('/list', { cursor: 'x' })).body, ['HF_INPUT_INVALID', 'cursor'])
+  })
+
+  test('a cursor whose key PostgreSQL cannot convert is an invalid input, also in a callee', async () => {
+    for (const path of ['/list', '/relay'])
+      for (const time of ['0000-01-01T00:00:00Z', '2020-01-01T00:00:00+23:00']) {
+        const cursor = Buffer.from(JSON.stringify([time, 1])).toString('base64url')
+        const { status, body } = await post(path, { cursor })
+        assert.deepEqual([status, body], [400, ['HF_INPUT_INVALID', 'cursor']], `${path} ${time}`)
+      }
   })
 
   test('text that PostgreSQL rejects is an invalid input, also in a callee', async () => {

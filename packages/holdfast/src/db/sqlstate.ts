@@ -129,6 +129,11 @@ export function isUncheckedServer(thrown: unknown): boolean {
   return Object(findDatabaseError(thrown)?.data).sqlState === UNCHECKED_SERVER_SQLSTATE
 }
 
+/** Returns true if the server could not convert a value to its type, as for 'x' and `uuid`. */
+export function isConversionError(thrown: unknown): boolean {
+  return /^22(?:P02|00[3789]|015|021)$/.test(Object(findDatabaseError(thrown)?.data).sqlState)
+}
+
 /**
  * Returns true if a prepared statement is stale, because its table's columns have changed or the
  * server no longer knows its name. The statement was not executed and can be prepared again.

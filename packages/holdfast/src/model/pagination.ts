@@ -49,7 +49,8 @@ export async function readPage<Row>({ limit, read, keyOf }: PageOptions<Row>): P
 
 /**
  * Returns the key in a cursor, or `null` if the text is not a cursor. Use it in the input's schema and
- * validate the result there, because a client can send any key.
+ * validate the result there, because a client can send any key. If the schema accepts a key that
+ * PostgreSQL cannot convert, such as the year 0, a public route also responds with HF_INPUT_INVALID.
  *
  * @example
  * const cursor = z.string().transform(decodeCursor).pipe(z.tuple([z.int32()])).optional()

@@ -117,6 +117,8 @@ for (const engine of engines) {
       })
     assert.equal((await rig.ask(read('a', 2 ** 40))).version, 2_204)
     assert.deepEqual(await page('a', 0), [[1, 2, 3], 3])
+    for (const after of [-1, 0.5])
+      await assert.rejects(page('a', after), /HF_INPUT_INVALID|`after` must be a version/)
     assert.deepEqual(await page('a', 2_201), [[2_202, 2_203, 2_204], undefined])
     assert.deepEqual(await page('b', 0), [[1, 2], 2])
     assert.deepEqual(await page('none', 0), [[], undefined])

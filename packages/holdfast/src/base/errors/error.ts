@@ -108,3 +108,13 @@ export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
   }
   return isHoldfastError(error) ? error : undefined
 }
+
+/**
+ * Rejects a cursor or a token that a client has sent back. Unlike the HF_INPUT_INVALID of a call that
+ * a handler makes, it is the mistake of the handler's own caller, so it passes through the handler.
+ */
+export class InvalidTokenError extends HoldfastError {
+  constructor(message: string) {
+    super('HF_INPUT_INVALID', { detail: message, data: [{ path: '', message }] })
+  }
+}

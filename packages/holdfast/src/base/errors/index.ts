@@ -9,6 +9,7 @@ export {
   type HoldfastErrorOptions,
   HoldfastError,
   findHoldfastError,
+  InvalidTokenError,
   isHoldfastError,
   type RetryHint,
 } from './error.ts'

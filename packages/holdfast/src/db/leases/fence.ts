@@ -12,7 +12,7 @@
  * Source: Kleppmann, How to do distributed locking (2016).
  */
 import { inFrameworkSchema, STALE_TOKEN_SQLSTATE, type Statement } from '../index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/index.ts'
 import type { LeaderLease, SqlExecutor } from '../../model/index.ts'
 import { sqlTag } from '../statement-tags.ts'
 
@@ -82,10 +82,9 @@ export async function acceptToken(
   { name, token }: { readonly name: string; readonly token: bigint | string },
 ): Promise<void> {
   if (!/^[1-9]\d{0,18}$/.test(String(token)) || BigInt(token) >= 2n ** 63n) {
-    throw new HoldfastError('HF_INPUT_INVALID', {
-      detail: `the fencing token for '${name}' is not a positive 64-bit integer`,
-      fix: 'Send `String(lease.token)`.',
-    })
+    throw new InvalidTokenError(
+      `the fencing token for '${name}' is not a positive 64-bit integer. Send \`String(lease.token)\``,
+    )
   }
   const executor = inFrameworkSchema(tx)
   await rejectStale(

@@ -1,7 +1,7 @@
 /**
  * Validates the application's values that background work stores, and reads them back.
  */
-import { type Code, escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { type Code, escapeText, HoldfastError, InvalidTokenError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   describeIssues,
@@ -119,7 +119,9 @@ export class StoredValues {
       throw this.invalidValue(`status must be one of ${statuses.join(', ')}`)
     if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_SIZE.max)
       throw this.invalidValue(`limit must be an integer from 1 to ${PAGE_SIZE.max}`)
-    return { status, after: after === null ? null : this.checkIdentifier(after, 'after'), limit }
+    if (after !== null && (typeof after !== 'string' || !after || unstorable(after) !== undefined))
+      throw new InvalidTokenError('`after` must be an ID from the previous page')
+    return { status, after, limit }
   }
 }
 

@@ -14,7 +14,7 @@ import {
   type JobWriter,
   type ListOptions,
 } from '../../model/index.ts'
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
+import { assert, InvalidTokenError, isHoldfastError } from '../../base/errors/index.ts'
 import { enqueueJobs, type JobAccess } from './enqueue.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
 import { scheduleJob, unscheduleJob } from './schedules.ts'
@@ -92,7 +92,7 @@ async function listJobs<Result>(
 ): Promise<JobSnapshot<Result>[]> {
   const { status, after, limit } = jobValues.checkPage(options, JOB_STATUSES)
   if (after !== null && !isJobId(after))
-    throw jobValues.invalidValue('after must be the ID of a job')
+    throw new InvalidTokenError('`after` must be the ID of a job')
   const rows = await queryJobs<SnapshotRow>(access, SELECT_PAGE, status, after, limit)
   return Promise.all(rows.map((row) => toSnapshot<Result>(access.job, row)))
 }

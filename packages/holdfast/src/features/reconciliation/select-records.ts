@@ -7,7 +7,8 @@
  *       two rows with the same key.
  *   S3. A row that cannot be compared fails the query. It is never left out.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, InvalidTokenError } from '../../base/errors/index.ts'
+import { isConversionError } from '../../db/index.ts'
 import {
   invalidDeclaration,
   type ProjectionReader,
@@ -70,6 +71,12 @@ export function selectRecords(
     const { asOf, after, partitions } = context.input
     // The statement is plain SQL whatever the service's SQL library is, so `tx` is of no use here.
     const queryRange = bindStatement(Reflect.get(context, '~executor'), select, asOf)
+    // This statement reads no rows, so only `after` can fail a conversion.
+    if (after !== null)
+      await queryRange({ after, last: null }, 'select from records limit 0').catch((error) => {
+        if (!isConversionError(error)) throw error
+        throw new InvalidTokenError('`after` must be the `next` of the previous page')
+      })
     const [end] = await queryRange<{ readonly last: string | null }>(
       { after, last: null },
       `select key::text as last from records order by key offset ${RANGE_ROWS - 1} limit 1`,

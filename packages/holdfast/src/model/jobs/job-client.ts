@@ -112,7 +112,7 @@ export interface JobReader {
     job: JobReference<never, Result>,
     id: string,
   ): Promise<JobSnapshot<Result> | undefined>
-  /** Lists jobs, newest first. @throws HF_JOB_INVALID (effect none) if an option is invalid. */
+  /** Lists jobs, newest first. @throws HF_INPUT_INVALID for `after`, or HF_JOB_INVALID for another invalid option (effect none) */
   list<Result>(
     job: JobReference<never, Result>,
     options?: ListOptions<JobStatus>,

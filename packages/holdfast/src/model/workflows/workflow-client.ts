@@ -89,7 +89,7 @@ export interface WorkflowReader {
     workflow: WorkflowReference<never, Result>,
     id: string,
   ): Promise<WorkflowSnapshot<Result> | undefined>
-  /** Lists runs in the order of their IDs. @throws HF_WORKFLOW_INVALID (effect none) if an option is invalid. */
+  /** Lists runs in the order of their IDs. @throws HF_INPUT_INVALID for `after`, or HF_WORKFLOW_INVALID for another invalid option (effect none) */
   list<Result>(
     workflow: WorkflowReference<never, Result>,
     options?: ListOptions<WorkflowStatus>,

@@ -17,6 +17,7 @@ import {
   catalog,
   type Code,
   HoldfastError,
+  InvalidTokenError,
   isHoldfastError,
 } from '../../base/errors/index.ts'
 import {
@@ -77,6 +78,7 @@ export function toPrepareError(
   error: unknown,
   detail = 'the handler threw in its prepare phase',
 ): HoldfastError {
+  if (error instanceof InvalidTokenError) return error
   const known = isHoldfastError(error) ? error : undefined
   if (known !== undefined && isReadError(known)) return known
   // The token is the caller's own, so the caller must learn what is wrong with it.

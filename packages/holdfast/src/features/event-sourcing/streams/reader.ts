@@ -1,6 +1,7 @@
 /**
  * Reads streams without locking them. This is the `streams` object of a query.
  */
+import { InvalidTokenError } from '../../../base/errors/index.ts'
 import type { Stream, StreamState } from '../../../model/index.ts'
 import { checkInteger, checkOptions, keyOf } from './arguments.ts'
 import { fold } from './fold.ts'
@@ -59,8 +60,10 @@ export async function readHistory(
   const { stream } = key
   checkOptions(stream, options, ['after', 'limit'])
   const { after = 0, limit = HISTORY_LIMIT_DEFAULT } = options
+  if (!Number.isInteger(after) || after < 0)
+    throw new InvalidTokenError(`\`after\` must be a version of the stream '${stream.name}'`)
   const { rows, currentVersion } = await readPage(tx, key, {
-    after: Math.min(checkInteger(stream, 'after', after), VERSION_MAX),
+    after: Math.min(after, VERSION_MAX),
     limit: checkInteger(stream, 'limit', limit, [1, PAGE_EVENTS_MAX]),
   })
   const events = await Promise.all(rows.map(async (row) => decodeEvent(stream, row)))

@@ -2,11 +2,13 @@
  * Builds the response for an invalid input on a declared route.
  *
  * Besides what the schema rejects, this covers text that is valid JSON but that PostgreSQL rejects,
- * such as a NUL. Any client could otherwise cause a 500 on almost any route. The input is searched
- * only after a failure, so other requests pay nothing, and a handler can still accept such text.
+ * such as a NUL, or a cursor whose key is out of range for its column. Any client could otherwise
+ * cause a 500 on almost any route. The input is searched only after a failure, so other requests pay
+ * nothing, and a handler can still accept such text. The failure is logged either way.
  */
-import { type Effect, HoldfastError } from '../../../base/errors/index.ts'
-import { describeIssues, type HttpApi } from '../../../model/index.ts'
+import { type Effect, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { isConversionError } from '../../../db/index.ts'
+import { decodeCursor, describeIssues, type HttpApi } from '../../../model/index.ts'
 import { isPlainObject, publicIssues, unstorable } from '../../../model/serialization/index.ts'
 import { isInputFault } from '../../protocol/input-fault.ts'
 import { isOperatorOnly, problemReply, type Reply } from '../../protocol/problem-details.ts'
@@ -20,27 +22,39 @@ export function invalidInputReply(
   effect: Effect,
 ): Reply | undefined {
   if (route.kind !== 'operation' || !route.isPublic) return undefined
-  const error = failure.code === 'HF_INPUT_INVALID' ? failure : toUnstorableError(failure, rawInput)
+  const error = failure.code === 'HF_INPUT_INVALID' ? failure : toInputError(failure, rawInput)
   return error && problemReply(error, trace.traceId, { status, effect })
 }
 
-function toUnstorableError(failure: HoldfastError, input: unknown): HoldfastError | undefined {
+function toInputError(failure: HoldfastError, input: unknown): HoldfastError | undefined {
   const isUnexplained = isOperatorOnly(failure.code) || failure.code === 'HF_CALL_FAILED'
-  const path = isUnexplained && isInputFault(failure) ? findUnstorable(input) : undefined
-  if (path === undefined) return undefined
-  const issues = [{ path, message: 'must not contain a NUL or half of a surrogate pair' }]
+  const issue = isUnexplained && isInputFault(failure) ? findIssue(failure, input) : undefined
+  if (issue === undefined) return undefined
   return new HoldfastError('HF_INPUT_INVALID', {
-    detail: describeIssues(issues),
-    data: publicIssues(issues),
+    detail: describeIssues([issue]),
+    data: publicIssues([issue]),
   })
 }
 
-/** Returns the path of the first such text. The parser has bounded the size and depth of the input. */
-function findUnstorable(value: unknown): readonly string[] | undefined {
-  if (typeof value === 'string') return unstorable(value) === undefined ? undefined : []
+function findIssue(failure: HoldfastError, input: unknown) {
+  const path = findText(input, (text) => unstorable(text) !== undefined)
+  if (path !== undefined)
+    return { path, message: 'must not contain a NUL or half of a surrogate pair' }
+  // A callee does not say why its database has rejected a value.
+  if (!isConversionError(failure) && !isHoldfastError(failure.cause)) return undefined
+  const cursor = findText(input, (text) => decodeCursor(text) !== null)
+  return cursor && { path: cursor, message: 'is not a cursor of this list' }
+}
+
+/** Returns the path of the first text that matches. The parser has bounded the size and depth of the input. */
+function findText(
+  value: unknown,
+  matches: (text: string) => boolean,
+): readonly string[] | undefined {
+  if (typeof value === 'string') return matches(value) ? [] : undefined
   if (!Array.isArray(value) && !isPlainObject(value)) return undefined
   for (const [key, inner] of Object.entries(value)) {
-    const path = findUnstorable(key) ?? findUnstorable(inner)
+    const path = findText(key, matches) ?? findText(inner, matches)
     if (path !== undefined) return [key, ...path]
   }
   return undefined
