@@ -32,6 +32,23 @@ async function fill(rig: WorkflowRig): Promise<void> {
 }
 
 describe('events', { concurrency: 3 }, () => {
+  test('an event without a tenant fails if every run has one, instead of reaching no run', async () => {
+    const principal = z.object({ id: z.string(), tenant: z.string() })
+    const owned = { ...trip, job: { ...trip.job, principal } }
+    await using rig = await WorkflowRig.open(postgres, owned)
+    const asAcme = workflowsIn(rig.trips, { principal: { id: 'ann', tenant: 'acme' } })
+    const anonymous = workflowsIn(rig.trips)
+    await asAcme.start(owned, { id: 't1' })
+
+    await assert.rejects(anonymous.send(owned, 't1', 'paid', { note: '' }), /has no tenant/)
+    assert.equal(await rig.deliver('approved', 't1'), 500)
+    assert.equal((await rig.trips.query('select from hf.workflow_event')).rowCount, 0)
+    assert.equal(await asAcme.send(owned, 't2', 'paid', { note: '' }), 'not-started')
+
+    await anonymous.start(owned, { id: 't3' })
+    assert.equal(await anonymous.send(owned, 't4', 'paid', { note: '' }), 'not-started')
+  })
+
   test('`send` delivers events in order, and says whether the run has started or ended', async () => {
     await using rig = await WorkflowRig.open(postgres, trip)
     const results = [await send(rig, 'early', new Date(5))]

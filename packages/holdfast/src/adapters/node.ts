@@ -189,7 +189,8 @@ export function missingDatabaseError(
  * Returns the outbox of the service that implements `contract`, for use in caller-managed
  * transactions. Emitted events commit or roll back with the transaction, and the service's host
  * delivers them. Create one outbox per database, because it tracks the backlog and throws
- * HF_OUTBOX_FULL at the limit that the event declares.
+ * HF_OUTBOX_FULL at the limit that the event declares. The events have no user and no tenant, so
+ * they fail in a subscriber that needs a tenant.
  *
  * @throws HF_DECLARATION_INVALID if the service is not in the system.
  * @example

@@ -385,7 +385,11 @@ const INSERT_EVENT = `
   select $1::text::uuid, $2::int, $3::text, $4::int, $5::text from hf.workflow_event where run = $1::text::uuid
   having count(*) < ${EVENTS_MAX.count} and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes} returning number`
 
-/** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4) */
+const HAS_ONLY_TENANTS = `
+  select where exists (select from hf.job where name = $1 and tenant > '')
+    and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched')`
+
+/** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_INVALID */
 export async function storeEvent(
   access: RunAccess,
   id: string,
@@ -416,6 +420,12 @@ export async function storeEvent(
   if (!run.isHere)
     throw invalidValue(
       `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,
+    )
+  // The event would wait for a run that never starts, while the run that it is meant for times out.
+  const mayLackTenant = run.status === 'unmatched' && key[1] === '' && workflow.job.principal
+  if (mayLackTenant && (await executor.query(HAS_ONLY_TENANTS, [key[0]])).rowCount > 0)
+    throw invalidValue(
+      `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. Pass \`tenant\` to \`on\`, or send the event for a \`principal\` with the run's tenant`,
     )
   const { rowCount } = await executor.query(INSERT_EVENT, [
     key[2],

@@ -56,7 +56,8 @@ type ReceivedPayloads<Events> = {
  *
  * @param id - Returns the ID of the run that the event is for, or `undefined` if it is for none.
  * @param options - `tenant` names that run's tenant, for an event that was not emitted on behalf of one. By default
- *   such an event reaches only runs without a tenant. A sharded service needs `shardBy`, with the run's shard key.
+ *   such an event reaches only runs without a tenant, and fails if every run has one.
+ *   A sharded service needs `shardBy`, with the run's shard key.
  */
 export function on<E extends NamedOperation<Event>, C extends Contract = Contract>(
   event: E,
