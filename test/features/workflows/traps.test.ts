@@ -206,15 +206,31 @@ test('a branch on a variable that a step assigns fails the test', async () => {
   assert.deepEqual(effects, ['hold'])
 })
 
-test('a variable that a step assigns is lost on the first run, as it would be after a crash', async () => {
-  await start(async (w) => {
+const OUTER_VARIABLES: Readonly<Record<string, Body>> = {
+  async cents(w) {
     let cents = 0
     await w.step('price', () => void (cents = 500))
     await say(w, cents)
-  })
+  },
+  async prices(w) {
+    const prices = new Map<string, number>()
+    await w.transaction('price', () => void prices.set('mug', 500))
+    await w.sleep('nap', '1s')
+    await w.step('say', () => note(prices.size))
+  },
+  async order(w) {
+    const order = await w.step('load', () => ({ cents: 0 }))
+    const charge = () => void (order.cents = 500)
+    await w.step('price', () => charge())
+    await w.step('say', () => note(order.cents))
+  },
+}
 
-  assert.deepEqual(effects, ['hold', '0'])
-})
+for (const [name, mistake] of Object.entries(OUTER_VARIABLES))
+  test(`a change to the variable ${name} that reaches only a later step fails the test`, async () => {
+    await assert.rejects(start(mistake), new RegExp(`After step 'price'.*variable \`${name}\``))
+    assert.deepEqual(effects, ['hold'])
+  })
 
 test('code that no longer fits the journal parks the run', async () => {
   await start((w) => w.sleep('nap', '10s'))
@@ -288,6 +304,18 @@ const CORRECT: readonly (readonly [string, string, readonly string[], Body])[] =
     async (w) => {
       await w.step('all', () => Object.values(SOURCES).map((use) => String(use())))
       await say(w, new Date(Date.parse('1970-06-01')).getUTCFullYear())
+    },
+  ],
+  [
+    'the function may change its own variables, and a step may keep a client in one',
+    'completed',
+    ['1,2'],
+    async (w) => {
+      const seen: number[] = []
+      let client: { get(n: number): number } | undefined
+      for (const n of [1, 2])
+        seen.push(await w.step(`get:${n}`, () => (client ??= { get: (each) => each }).get(n)))
+      await w.step('say', () => note(seen))
     },
   ],
   [

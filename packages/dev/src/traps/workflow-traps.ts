@@ -13,6 +13,7 @@ import {
   reportUnreplayable,
   runInContext,
 } from 'holdfast/internal'
+import { findChangedVariable } from './outer-variables.ts'
 
 type Trap = readonly [owner: object, key: string, handler: ProxyHandler<() => unknown>]
 
@@ -27,6 +28,7 @@ export function installWorkflowTraps(): () => void {
   // Some libraries recognize a date by `value.constructor === Date`.
   if (isDateUnpatched) restores.push(replace(Date.prototype, 'constructor', Date))
   restores.push(replace(devHooks, 'replaysEachStep', () => true))
+  restores.push(replace(devHooks, 'findChangedVariable', findChangedVariable))
   syncBuiltinESMExports()
   return () => {
     for (const restore of restores.toReversed()) restore()

@@ -36,6 +36,8 @@ interface RuntimeHooks {
   isDebugging?: () => boolean
   /** True if a workflow's function is discarded after each step, and continues from a replay. */
   replaysEachStep?: () => boolean
+  /** Names a variable that holds different data in the scopes around two closures of one function. */
+  findChangedVariable?: (live: object, replayed: object) => string | undefined
   /** Lets the simulator delay or fail an attempt whose function has returned. Unlike the others, it may reject. */
   afterStep?: () => Promise<void> | undefined
   /** True if a release that does not fit the stored runs parks them, instead of refusing to start. */

@@ -131,6 +131,11 @@ function outline({ open, ending }: Replay): unknown {
   ]
 }
 
+function workOf({ requests }: Replay, step: string): object | undefined {
+  const request = requests.get(step)
+  return request !== undefined && 'work' in request ? request.work : undefined
+}
+
 class Planner {
   readonly #journal: Journal
   readonly #circumstances: Circumstances
@@ -338,13 +343,16 @@ class Planner {
   async #continueFromReplay({ name }: Entry): Promise<void> {
     const live = this.#replay
     const replay = await Replay.of(this.#circumstances.source, this.#journal)
-    if (replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))) {
+    const [work, again] = [workOf(live, name), workOf(replay, name)]
+    const variable = work && again && devHooks.findChangedVariable?.(work, again)
+    const isSame = replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))
+    if (isSame && variable === undefined) {
       this.#replay = replay
       return
     }
     this.#hasDiverged = true
     live.reportMistake(
-      `After step '${name}', a replay of the function differs from its first run. Return a value from the step instead of assigning an outer variable, and read shared state only in steps`,
+      `After step '${name}', a replay of the function differs from its first run${variable ? ` in the variable \`${variable}\`` : ''}. Return a value from the step instead of assigning an outer variable, and read shared state only in steps`,
     )
   }
 
