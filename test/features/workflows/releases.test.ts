@@ -4,6 +4,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
+import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
+import {
+  admitRelease,
+  checkRuns,
+} from '../../../packages/holdfast/src/features/workflows/releases.ts'
+import { serviceContextOf } from '../../../packages/holdfast/src/host/host.ts'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
@@ -79,6 +85,33 @@ describe('releases', { concurrency: 4 }, () => {
     await rig.until(next, 't1')
 
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
+  })
+
+  test('V4: the check and a new release name the steps whose saved results have no schema', async () => {
+    const quoting = release(async (w) => {
+      await w.step('quote:1', () => ({ cents: 1 }))
+      await w.step('checked', () => 1, { result: z.number() })
+      await w.step('silent', () => {})
+      await wait(w)
+    })
+    await using rig = await WorkflowRig.open(postgres, quoting)
+    await rig.start(quoting, { id: 't1' })
+    await rig.untilWaiting('t1', 'wait')
+    const context = serviceContextOf(rig.firstInstance)
+    const warnings: string[] = []
+    const logs: ServiceContext['logs'] = {
+      level: 'warn',
+      write: ({ message }) => void warnings.push(message),
+    }
+
+    const { uncheckedSteps } = await checkRuns(rig.trips, context.service, false)
+    await rig.trips.query(`update hf.workflow_release set hash = 'another'`)
+    await admitRelease({ ...context, logs })
+    await admitRelease({ ...context, logs })
+
+    assert.deepEqual(uncheckedSteps, ['trip.quote'])
+    assert.equal(warnings.length, 1)
+    assert.match(warnings.join(), /the saved results of trip\.quote\. .*`result` schema/)
   })
 
   test('a release with a shorter timeout does not compensate a run that started before it', async () => {

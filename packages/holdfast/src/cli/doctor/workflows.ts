@@ -19,7 +19,7 @@ export async function checkWorkflows(
   const result = await runCheck('workflows', service.name, async () => {
     try {
       hasTables = (await database.query(HAS_TABLES)).rows.length > 0
-      const unfit = hasTables ? await checkRelease(database, service) : []
+      const unfit = hasTables ? (await checkRelease(database, service)).unfit : []
       if (unfit.length > 0)
         return fail(
           `this release can start, but would park ${plural(unfit.length, 'run')}`,

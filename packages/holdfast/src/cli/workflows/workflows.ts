@@ -4,6 +4,7 @@
 import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { qualifyId } from '../../execution/auth/index.ts'
 import type { OperationResults } from '../../features/index.ts'
+import { describeUncheckedSteps } from '../../features/workflows/index.ts'
 import type { Service, System } from '../../model/index.ts'
 import { COUNT_MAX } from '../arguments.ts'
 import { plural } from '../format.ts'
@@ -212,14 +213,16 @@ export async function runCheck(folder: string, options: SelectionOptions): Promi
   const unfit = checks.flatMap(({ service, result }) =>
     result.unfit.map((each) => Object.assign({ service: service.name }, each)),
   )
+  const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
   if (unfitCount > 0) process.exitCode = 1
-  if (options.json) return printJson({ checked, unfitCount, unfit })
+  if (options.json) return printJson({ checked, unfitCount, unfit, uncheckedSteps })
   for (const each of unfit)
     print(
       `${formatTitle(each)}${each.isParked ? '  already parked' : ''}\n    ${escapeText(each.problem)}`,
     )
   const verdict = unfitCount === 0 ? 'can continue all' : `cannot continue ${unfitCount}`
   print(`Checked ${plural(checked, 'run')}. This code ${verdict} of them.`)
+  if (uncheckedSteps.length > 0) print(`${describeUncheckedSteps(uncheckedSteps)}.`)
 }
 
 /** Runs an operation on one run, after printing the overrides of its workflow. */

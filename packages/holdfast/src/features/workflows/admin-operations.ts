@@ -67,9 +67,10 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
         checked: sum('checked'),
         unfitCount: sum('unfitCount'),
         unfit: checks.flatMap(({ unfit }) => unfit),
+        uncheckedSteps: [...new Set(checks.flatMap((each) => each.uncheckedSteps))],
       }
     }),
-    withoutTables: { checked: 0, unfitCount: 0, unfit: [] },
+    withoutTables: { checked: 0, unfitCount: 0, unfit: [], uncheckedSteps: [] },
   },
   'workflows.retry': change(['name', 'id', 'assume', 'result', 'step'], async (call) => {
     const run = { ...nameOf(call), assumption: readAssumption(call) }

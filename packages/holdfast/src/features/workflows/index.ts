@@ -9,7 +9,7 @@ export { RUN_FILTERS, type WorkflowDetails, type WorkflowSummary } from './admin
 export { createWorkflowWriter, IS_EXPIRED, keyOf, STATUS_SQL } from './client.ts'
 export { workflowsFeature } from './feature.ts'
 export { type Entry, ON_COMPENSATED } from './journal.ts'
-export { checkRelease } from './releases.ts'
+export { checkRelease, describeUncheckedSteps } from './releases.ts'
 export { reportRace, reportUnreplayable } from './replay.ts'
 export { workflowRuntimeOf } from './runtime.ts'
 export { timelineOf, type TimelineStep } from './timeline.ts'

@@ -6,6 +6,7 @@
  *       the queue offers it again, so that another release can take it.
  *   V2. A release that has not started before refuses to start if it would park a run of its sample.
  *   V3. A release that has started before can always start again. It parks and reports such runs at once.
+ *   V4. The check names the steps whose saved results it could not check, because they have no schema.
  *
  * A release is recognized by the source text of its workflows' functions. One that changes only a helper of those
  * therefore falls under V3.
@@ -17,6 +18,7 @@ import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/ind
 import { toStoredText } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { type Principal, type Service, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { createLogger } from '../../telemetry/index.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, Replay, type ReplaySource } from './replay.ts'
@@ -37,6 +39,8 @@ export interface ReleaseCheck {
   readonly checked: number
   readonly unfitCount: number
   readonly unfit: readonly UnfitRun[]
+  /** The steps, as `workflow.step`, of which a run holds a result that no schema describes (V4). */
+  readonly uncheckedSteps: readonly string[]
 }
 
 interface Key {
@@ -55,6 +59,7 @@ interface StoredRun extends Pick<ReplaySource, 'runId' | 'input' | 'version'> {
 const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
 const PAGE_RUNS = 100
 const LISTED_MAX = 1_000
+const STEPS_MAX = 20
 const RELEASES_KEPT = 100
 const TIMEOUT = { timeoutMs: 60_000 }
 
@@ -87,6 +92,7 @@ export async function checkRuns(
   isSample: boolean,
 ): Promise<ReleaseCheck> {
   const result = { checked: 0, unfitCount: 0, unfit: new Array<UnfitRun>() }
+  const unchecked = new Set<string>()
   const query = async <Row>(text: string, ...params: unknown[]): Promise<Row[]> =>
     (
       await queryByIndex<Row>(
@@ -100,7 +106,7 @@ export async function checkRuns(
       const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
       for (const run of await query<StoredRun>(SELECT_RUNS, jobName, page)) {
         const journal = toJournal(run.checkpoint, run.archive)
-        const problem = await findProblem(service, name, run, journal)
+        const problem = await findProblem(service, name, run, journal, unchecked)
         result.checked += 1
         if (problem !== undefined && (result.unfitCount += 1) <= LISTED_MAX)
           result.unfit.push({ name, id: run.runId, problem, isParked: run.status === 'parked' })
@@ -132,7 +138,7 @@ export async function checkRuns(
       keys = isSample ? [] : await query<Key>(SELECT_PAGE, name, last?.tenant, last?.id)
     }
   }
-  return result
+  return { ...result, uncheckedSteps: [...unchecked] }
 }
 
 async function findProblem(
@@ -140,6 +146,7 @@ async function findProblem(
   name: string,
   run: StoredRun,
   journal: Journal,
+  unchecked: Set<string>,
 ): Promise<string | undefined> {
   const workflow = service.workflows.find((each) => each.name === name)
   if (workflow === undefined) return "The workflow is not in the service's `workflows`"
@@ -148,6 +155,11 @@ async function findProblem(
     journal,
   )
   replay.checkEventTypes(run.eventTypes)
+  for (const { name: step, output } of journal.entries) {
+    const request = replay.requests.get(step)
+    if (output && request && 'work' in request && !request.result && unchecked.size < STEPS_MAX)
+      unchecked.add(`${name}.${step.split(':', 1).join()}`)
+  }
   // A compensation needs only the steps that the run has.
   return journal.header.failure === undefined && run.status !== 'completed'
     ? replay.problem
@@ -159,25 +171,32 @@ function hashOf({ workflows }: Service): string {
   return hash('sha256', JSON.stringify(sources.toSorted()), 'base64url')
 }
 
+/** Tells an operator what to do about `uncheckedSteps`. */
+export function describeUncheckedSteps(steps: readonly string[]): string {
+  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. Give those steps a \`result\` schema`
+}
+
+async function hasStartedBefore(database: Database, service: Service): Promise<boolean> {
+  const text = 'select from hf.workflow_release where hash = $1'
+  return (await database.query(text, [hashOf(service)])).rowCount > 0
+}
+
 /** Returns the runs that this release has to park. @throws HF_WORKFLOW_RELEASE_REFUSED (V2); HF_DB_* */
 export async function checkRelease(
   database: Database,
   service: Service,
-): Promise<readonly UnfitRun[]> {
-  const { checked, unfit } = await checkRuns(database, service, true)
+): Promise<Pick<ReleaseCheck, 'unfit' | 'uncheckedSteps'>> {
+  const { checked, unfit, uncheckedSteps } = await checkRuns(database, service, true)
   const stranded = unfit.filter(({ isParked }) => !isParked)
   const [first] = stranded
   // A release without workflows has no table in which it could have been registered.
   if (
     first === undefined ||
     service.workflows.length === 0 ||
-    devHooks.acceptsAnyRelease?.() === true
+    devHooks.acceptsAnyRelease?.() === true ||
+    (await hasStartedBefore(database, service))
   )
-    return stranded
-  const known = await database.query('select from hf.workflow_release where hash = $1', [
-    hashOf(service),
-  ])
-  if (known.rowCount > 0) return stranded
+    return { unfit: stranded, uncheckedSteps }
   throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
     detail: `${stranded.length} of ${checked} checked runs of service '${service.name}' do not fit, such as '${first.name}' with the ID '${toStoredText(first.id)}'. ${first.problem}`,
   })
@@ -199,12 +218,11 @@ const OFFER_PARKED = `
     select ctid from hf.job where status = 'parked' and name = any($1::text[]) and wake_at > now() limit ${SAMPLE.runs} for no key update skip locked))`
 
 /** Checks and registers the release of a service that is starting. @throws the errors of `checkRelease` */
-export async function admitRelease({
-  database,
-  service,
-  onTelemetry,
-}: ServiceContext): Promise<void> {
-  const stranded = await checkRelease(database, service)
+export async function admitRelease(context: ServiceContext): Promise<void> {
+  const { database, service, onTelemetry } = context
+  const { unfit: stranded, uncheckedSteps } = await checkRelease(database, service)
+  if (uncheckedSteps.length > 0 && !(await hasStartedBefore(database, service)))
+    createLogger(context).warn(describeUncheckedSteps(uncheckedSteps))
   const names = service.workflows.map(({ name }) => name)
   if (names.length > 0) await database.query(REGISTER, [hashOf(service), names])
   await database.query(OFFER_PARKED, [service.workflows.map(({ job }) => job.name)])
