@@ -140,6 +140,12 @@ export class MoveRig implements AsyncDisposable {
     return host
   }
 
+  /** Replaces the instance of the wallets. */
+  async restart(): Promise<void> {
+    await this.host.drain()
+    await this.#start('wallets', [...this.#pools], this.#tablesSql)
+  }
+
   /** Returns a shard's database, without a fence. */
   shard(name: string): Database {
     const pool = this.#pools.get(name)

@@ -159,6 +159,16 @@ for (const method of ['logical', 'held'] as const)
     await assertExact(rig)
   })
 
+test('a release whose shardBy gives stored streams another bucket does not start', async () => {
+  await using rig = await open()
+  await deposit(rig, [1])
+  await rig.restart()
+
+  await rig.column('a', 'update hf.stream set bucket = 2')
+
+  await assert.rejects(rig.restart(), /in bucket 2, but its `shardBy` now returns/)
+})
+
 test('streams from before sharding get their bucket, and move', async () => {
   await using rig = await open()
   await deposit(rig, [1, 2], 4)

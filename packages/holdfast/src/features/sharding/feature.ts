@@ -4,7 +4,12 @@
 import type { Feature } from '../../host/index.ts'
 import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
-import { MOVED_FEATURES, verifyShardTables, verifyUnsharded } from './routing/index.ts'
+import {
+  MOVED_FEATURES,
+  verifyShardTables,
+  verifyStreamBuckets,
+  verifyUnsharded,
+} from './routing/index.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
 import { SHARDING_MIGRATIONS } from './tables.ts'
 
@@ -32,10 +37,11 @@ export const shardingFeature: Feature = {
     return sharding && new ShardedDatabases(options, sharding, createHost)
   },
   attach: ({ service, database, shards, shard }) => ({
-    afterMigrations: ({ newer }) =>
-      shards === undefined
-        ? verifyUnsharded(service, database)
-        : verifyShardTables(service, database, { hasNewerMigrations: newer.length > 0 }),
+    async afterMigrations({ newer }) {
+      if (shards === undefined) return verifyUnsharded(service, database)
+      await verifyShardTables(service, database, { hasNewerMigrations: newer.length > 0 })
+      return verifyStreamBuckets(service, database)
+    },
     async measure(timeoutMs) {
       const hasDirectory = shards !== undefined && shard === shards.all[0]?.name
       return hasDirectory ? { directory: await measureDirectory(database, timeoutMs) } : {}

@@ -46,3 +46,4 @@ export {
   prepareUnassignedRows,
   syncUnassignedInbox,
 } from './unassigned.ts'
+export { verifyStreamBuckets } from './unassigned-streams.ts'

@@ -1,5 +1,5 @@
 /**
- * Assigns the streams from before a service was sharded to their buckets.
+ * Assigns the streams from before a service was sharded to their buckets, and checks the buckets of the others.
  */
 import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
 import { HoldfastError } from '../../../base/errors/index.ts'
@@ -46,6 +46,26 @@ export async function assignStreams(
   }
 }
 
+const SELECT_SAMPLE = `
+  select sample.* from unnest($1::text[]) as declared(name), lateral (
+    select stream, tenant, stream_id as id, bucket from hf.stream where stream = name
+    order by tenant, stream_id limit ${PAGE_STREAMS}) as sample
+  where bucket <> ${UNASSIGNED_BUCKET}`
+
+/** Checks a sample of the streams, because one whose key has changed would appear empty on another shard. @throws HF_SHARD_MISMATCH */
+export async function verifyStreamBuckets(service: Service, database: Database): Promise<void> {
+  const { sharding } = service.db
+  const names = service.streams.map(({ name }) => name)
+  if (sharding === undefined || names.length === 0) return
+  const { rows } = await database.query<StreamRow & { bucket: number }>(SELECT_SAMPLE, [names])
+  const changed = rows.find((row) => bucketOfStream(service, sharding, row) !== row.bucket)
+  if (changed === undefined) return
+  throw new HoldfastError('HF_SHARD_MISMATCH', {
+    detail: `service '${service.name}' stores a stream '${changed.stream}' in bucket ${changed.bucket}, but its \`shardBy\` now returns a key of another bucket`,
+    fix: 'Restore the previous `shardBy`. The shard key of a stream cannot change.',
+  })
+}
+
 /** The primary key of positions and parked streams begins with the projection, so they are paged by projection. */
 async function listProjections(database: Database): Promise<readonly string[]> {
   const { rows } = await database.query<{ label: string }>(
@@ -78,7 +98,7 @@ function bucketOfStream({ name, streams }: Service, sharding: Sharding, row: Str
     return bucketOf(sharding, stream?.shardBy({ id: row.id, tenant: row.tenant || undefined }))
   } catch (cause) {
     throw new HoldfastError('HF_SHARD_MISMATCH', {
-      detail: `service '${name}' has a stream '${row.stream}' from before it was sharded, whose shard key is unknown`,
+      detail: `service '${name}' has a stream '${row.stream}', whose shard key is unknown`,
       fix: "List the stream in the service's `streams`, with a shardBy that returns a key for every stored ID.",
       cause,
     })
