@@ -62,6 +62,31 @@ for (const engine of engines) {
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, true)
     })
 
+    test('ignore-until-finished: a job that a restore has made unfinished again holds its key', async () => {
+      let runs = 0
+      const sweep = job(media, database, {
+        ...defaults,
+        onDuplicate: 'ignore-until-finished',
+        run: ({ complete }) =>
+          complete(async ({ tx }) => {
+            if ((runs += 1) === 1) await tx.query('create table backup as select * from hf.job')
+          }),
+      })
+      await using rig = await JobRig.open(engine, { jobs: [sweep] })
+      const enqueue = () => rig.outside().enqueue(sweep, 'a', { uniqueKey: 'k' })
+      const { id } = await enqueue()
+      await rig.until(sweep, id)
+      await rig.stop()
+      await rig.db.query('delete from hf.job')
+      await rig.db.query('insert into hf.job select * from backup')
+
+      assert.deepEqual(await enqueue(), { id, isNew: false })
+      await rig.loseLeases()
+      await rig.addInstance({ jobs: [sweep] })
+      await rig.until(sweep, id)
+      assert.deepEqual([runs, (await enqueue()).isNew], [2, true])
+    })
+
     test('a suspect that cannot start holds up its tenant for only a minute', async () => {
       const encode = job(media, database, { ...defaults, run() {} })
       await using rig = await JobRig.open(engine, { jobs: [encode] })

@@ -14,12 +14,13 @@ import { BUCKETS, type WalletSystem } from './system.ts'
 const Owner = z.object({ owner: z.string() })
 const wallets = contract('wallets', {
   enqueue: command({ input: Owner }),
+  sweep: command({ input: Owner, output: z.boolean() }),
   setRate: command({ input: Owner.extend({ key: z.string(), max: z.int() }) }),
 })
 const migrations = new URL('./', import.meta.url)
 const byOwner = ({ input }: { readonly input: z.infer<typeof Owner> }) => input.owner
 
-function declare(shards: readonly string[]): WalletSystem {
+function declare(shards: readonly string[], onSweep = async () => {}): WalletSystem {
   const tables = { entries: 'owner', wallets: 'owner' }
   const database = sharded(sql({ migrations }), { tables, buckets: BUCKETS, shards })
   const notify = job(wallets, database, {
@@ -30,13 +31,23 @@ function declare(shards: readonly string[]): WalletSystem {
     rate: { maxPerKey: 100, per: '1d' },
     run() {},
   })
+  const sweep = job(wallets, database, {
+    name: 'sweep',
+    input: Owner,
+    shardBy: byOwner,
+    onDuplicate: 'ignore-until-finished',
+    retry: ['1h'],
+    run: onSweep,
+  })
   const services = {
     audit: service(contract('audit', {}), sql({ migrations }), { handlers: {} }),
     wallets: service(wallets, database, {
-      jobs: [notify],
-      shardBy: { enqueue: byOwner, setRate: byOwner },
+      jobs: [notify, sweep],
+      shardBy: { enqueue: byOwner, sweep: byOwner, setRate: byOwner },
       handlers: {
         enqueue: async ({ input, jobs }) => void (await jobs.enqueue(notify, input)),
+        sweep: async ({ input, jobs }) =>
+          (await jobs.enqueue(sweep, input, { uniqueKey: 'all' })).isNew,
         setRate: ({ input: { key, max }, jobs }) => jobs.setRate(notify, key, { max, per: '1d' }),
       },
     }),
@@ -71,4 +82,27 @@ for (const method of ['held', 'logical'] as const)
     assert.deepEqual(await rig.column('a', 'select max from hf.job_rate'), [])
     await rig.call('setRate', { owner, key: owner, max: 5 })
     assert.equal(await countCompleted('b'), 5)
+  })
+
+for (const method of ['held', 'logical'] as const)
+  test(`after a ${method} move, ignore-until-finished still adds no job to an unfinished one`, async () => {
+    let runs = 0
+    const failOnce = async () => assert.notEqual((runs += 1), 1)
+    await using rig = await openOnServers(2, { declare: (shards) => declare(shards, failOnce) })
+    const sweep = () => rig.call('sweep', { owner: rig.ownerIn(1) })
+    const until = (shard: string, statuses: string) =>
+      eventually(
+        async () => (await rig.column(shard, 'select status from hf.job')).join() === statuses,
+      )
+    assert.equal(await sweep(), true)
+    await until('a', 'scheduled')
+
+    await rig.move({ buckets: [1], to: 'b', method })
+
+    assert.equal(await sweep(), false)
+    await rig.column('b', 'update hf.job set wake_at = now()')
+    await until('b', 'completed')
+    assert.equal(await sweep(), true)
+    await until('b', 'completed,completed')
+    assert.equal(runs, 3)
   })
