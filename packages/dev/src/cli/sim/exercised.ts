@@ -2,9 +2,14 @@
  * Says what a simulation has exercised and what it has missed, so that a pass can be judged.
  */
 import { paint, print } from 'holdfast/internal'
-import { isMostlyMissed, type SimulationResult } from '../../sim/index.ts'
+import { ATTACK_DURATIONS, isMostlyMissed, type SimulationResult } from '../../sim/index.ts'
 
 const LISTED_MAX = 8
+
+const ATTACK_LIMITS = [
+  ATTACK_DURATIONS,
+  'timestamps and random-looking values are not compared, and schedules and the timers of other libraries are not awaited',
+]
 
 type Counts = Readonly<Record<string, number>>
 
@@ -51,6 +56,7 @@ export function formatExercised(
   return [
     summary,
     `${paint('dim', 'checked')}  ${formatCounts({ races: 0, effects: 0, compensations: 0, access: 0, ...checks })}`,
+    ...(attacks ? ATTACK_LIMITS : []).map((limit) => `${paint('dim', 'limit')}  ${limit}`),
     ...formatList('never succeeded', listMissed(operations).map(withStatuses)),
     ...formatList('never reached', listMissed(reached)),
     ...formatList('not compared', Object.keys(uncompared)),

@@ -25,6 +25,9 @@ const RACE_DELAY_US_MAX = 60_000
 /** It exceeds the usual difference between the latencies of two requests. */
 const ALIGNMENT_US = 250_000
 
+/** Tells the reader of a summary how long the attacks last. */
+export const ATTACK_DURATIONS: string = `outages last ${OUTAGE_MS / 1_000} s and delays up to ${DELAY_MS / 1_000} s, so a reservation or a lease that lasts longer is not attacked`
+
 /** Lists the faults that can affect these calls and commits. */
 export function listFaults(
   calls: readonly Call[],
