@@ -165,7 +165,7 @@ function testExample(start: (settings: Settings) => Promise<Application>): void 
 
 /** Reads the body, and leaves the `{}` that any parser of Express 4 sets. */
 const discardBody: express.RequestHandler = (request, _, next) => {
-  request.body = {}
+  Object.assign(request, { body: {}, param() {} })
   request.resume().once('end', next)
 }
 
@@ -198,6 +198,15 @@ describe('behind other middleware', () => {
     await assertResponse(post(`${origin}/orders`, large), 413, /HF_BODY_TOO_LARGE/)
     await assertResponse(post(`${origin}/webhooks/paid`, paid, sign(paid)), 500, /HF_CONFIG/)
     await assertResponse(post(`${origin}/lost/orders`, order()), 500, /HF_CONFIG/)
+    const postChunked = (path: string, text: string) =>
+      fetch(origin + path, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: new Blob([text]).stream(),
+        duplex: 'half',
+      })
+    await assertResponse(postChunked('/lost/orders', order()), 500, /HF_CONFIG/)
+    await assertResponse(postChunked('/orders', '{}'), 400, /HF_INPUT_INVALID/)
     assert.ok((await post(`${origin}/early/webhooks/paid`, paid, sign(paid))).ok)
     await assertResponse(post(`${origin}/bigint/orders`, order()), 500, /BigInt/)
     await assertResponse(post(`${origin}/no-id/orders`, order()), 401)

@@ -19,6 +19,7 @@ import {
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
 
 /** Options for `expressMiddleware`. */
 export interface ExpressOptions {
@@ -42,6 +43,7 @@ export function expressMiddleware(
   mounted: MountedSystem,
   options: ExpressOptions = {},
 ): RequestHandler {
+  assertPeerVersion('express')
   assertKnownOptions('expressMiddleware', options, ['user'])
   assertAcceptsUser(mounted.system, options.user)
   const needsRawBody = rawBodyMatcher(mounted.system)
@@ -117,7 +119,10 @@ function isPlaceholder(request: Request): boolean {
   const body: unknown = request.body
   const shortestField = request.is('urlencoded') === false ? '{"":0}' : 'a'
   const isEmpty = isPlainObject(body) && Object.keys(body).length === 0
-  return isEmpty && Number(request.headers['content-length']) >= shortestField.length
+  // A chunked body has no length. Only Express 4 has `param`, and its parsers set `_body` once they have parsed.
+  const isUnparsed = 'param' in request && !('_body' in request)
+  const length = request.headers['content-length']
+  return isEmpty && (length === undefined ? isUnparsed : Number(length) >= shortestField.length)
 }
 
 function serializeJson(body: unknown): string {

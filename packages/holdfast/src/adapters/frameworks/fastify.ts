@@ -17,6 +17,7 @@ import {
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
 
 /** Options for `fastifyPlugin`. */
 export interface FastifyOptions {
@@ -38,6 +39,7 @@ export function fastifyPlugin(
   mounted: MountedSystem,
   options: FastifyOptions = {},
 ): FastifyPluginAsync {
+  assertPeerVersion('fastify')
   assertKnownOptions('fastifyPlugin', options, ['user'])
   assertAcceptsUser(mounted.system, options.user)
   return async (app) => {

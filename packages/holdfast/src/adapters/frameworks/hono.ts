@@ -17,6 +17,9 @@ import {
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
+
+assertPeerVersion('hono')
 
 /** Options for `honoMiddleware`. */
 export interface HonoOptions<E extends Env = Env> {

@@ -31,6 +31,9 @@ import { expressMiddleware } from './express.ts'
 import { fastifyPlugin } from './fastify.ts'
 import { assertValidPrefix, type UserOf } from './forward.ts'
 import { mount, type MountedSystem } from './mount-system.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
+
+assertPeerVersion('@nestjs/core')
 
 /** What the factory of `HoldfastModule` returns: a system, and any options of `serve`. */
 export interface HoldfastModuleOptions extends ServeOptions {

@@ -13,6 +13,9 @@ import {
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { randomInteger, type World } from '../../base/world/index.ts'
 import type { KafkaAddress } from '../../host/index.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
+
+assertPeerVersion('@platformatic/kafka')
 
 /** How to connect to Kafka. */
 export interface ClientSettings {

@@ -11,6 +11,9 @@
 import { once } from 'node:events'
 import { createClient, RESP_TYPES, TimeoutReadError } from '@redis/client'
 import { HoldfastError } from '../../base/errors/index.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
+
+assertPeerVersion('@redis/client')
 
 /** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000

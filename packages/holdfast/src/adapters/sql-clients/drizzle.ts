@@ -27,6 +27,9 @@ import {
 } from '../../model/index.ts'
 import { assertDeferrable } from './deferrable.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
+import { assertPeerVersion } from '../peer-versions.ts'
+
+assertPeerVersion('drizzle-orm')
 
 /** Options for a service database whose handlers use Drizzle. `schema`, `casing` and `logger` are Drizzle's own. */
 export interface DrizzleOptions<Schema extends Record<string, unknown>>
