@@ -40,22 +40,25 @@ const declared = service(press, database, {
 const app = await startTestSystem(system('office', { services: [declared] }))
 after(() => app.stop())
 
-const INVALID = { code: 'HF_INPUT_INVALID' }
+/** The kit rethrows the error of a failed handler, so only the issues show that the client got a 400. */
+const isInvalidInput = (error: unknown): boolean =>
+  Object(error).code === 'HF_INPUT_INVALID' && Array.isArray(Object(error).data)
 
 for (const operation of ['jobs', 'runs', 'runsWithCalls', 'fenced'] as const)
   test(`${operation}: a malformed position is an invalid input`, async () => {
     for (const text of ['', 'a\0'])
-      await assert.rejects(app.client(press)[operation]({ after: text }), INVALID)
+      await assert.rejects(app.client(press)[operation]({ after: text }), isInvalidInput)
   })
 
 test('a position that is not the ID of a job is an invalid input', async () => {
-  await assert.rejects(app.client(press).jobs({ after: '1' }), INVALID)
+  await assert.rejects(app.client(press).jobs({ after: '1' }), isInvalidInput)
 })
 
-test('a position of records that has the wrong type or range is an invalid input', async () => {
-  const read = (position: string) =>
-    app.client(press).records({ asOf: '2020-01-01T00:00:00Z', after: position, partitions: null })
+const read = (position: string) =>
+  app.client(press).records({ asOf: '2020-01-01T00:00:00Z', after: position, partitions: null })
 
-  for (const position of ['x', '99999999999', '\0']) await assert.rejects(read(position), INVALID)
+test('a position of records that has the wrong type or range is an invalid input', async () => {
+  for (const position of ['x', '99999999999', '\0'])
+    await assert.rejects(read(position), isInvalidInput)
   assert.equal((await read('0')).digests.length, 1)
 })
