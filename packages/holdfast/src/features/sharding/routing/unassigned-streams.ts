@@ -62,7 +62,7 @@ export async function verifyStreamBuckets(service: Service, database: Database):
   if (changed === undefined) return
   throw new HoldfastError('HF_SHARD_MISMATCH', {
     detail: `service '${service.name}' stores a stream '${changed.stream}' in bucket ${changed.bucket}, but its \`shardBy\` now returns a key of another bucket`,
-    fix: 'Restore the previous `shardBy`. The shard key of a stream cannot change.',
+    fix: 'Restore the previous `shardBy` and `buckets`. The bucket of a stream cannot change.',
   })
 }
 
