@@ -47,9 +47,10 @@ Operations are read, write and cas, or get, put and append.`
 
 /** Adds the development commands to the command line. */
 export function addCommands(cli: Command): void {
-  cli.commandsGroup('Develop:')
+  cli.commandsGroup('develop')
   cli
     .command('dev')
+    .summary('run the system locally, with embedded databases and the console')
     .description('run all services of a system, with embedded databases unless DATABASE_URL is set')
     .argument(
       '[path]',
@@ -88,11 +89,11 @@ export function addCommands(cli: Command): void {
     .action(async (user, folder, options) =>
       (await import('./token.ts')).token(user, folder, options),
     )
-  cli.commandsGroup('Test:')
+  cli.commandsGroup('test')
   addTestingCommands(cli)
-  cli.commandsGroup('Analyze and generate:')
+  cli.commandsGroup('analyze')
   addAnalysisCommands(cli)
-  cli.commandsGroup('Operate:')
+  cli.commandsGroup('operate')
   addConsoleCommands(cli)
 }
 
@@ -166,6 +167,7 @@ function addConsoleCommands(cli: Command): void {
 function addSimCommand(cli: Command): void {
   const sim = cli
     .command('sim')
+    .summary('search for bugs by simulating the system with injected faults')
     .description('search for failures by simulating the system with injected faults, once per seed')
     .argument(...TARGET_ARGUMENT)
     .option(
@@ -274,6 +276,7 @@ function addTestingCommands(cli: Command): void {
 function addAnalysisCommands(cli: Command): void {
   cli
     .command('map')
+    .summary('show the services, their edges and the worst case of each path')
     .description('show and analyze the service graph; exits with 1 if a limit is exceeded')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
@@ -316,7 +319,10 @@ function addAnalysisCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./contracts.ts')).contracts(folder, options))
   addExportCommands(
-    cli.command('export').description('export declarations in formats that other tools read'),
+    cli
+      .command('export')
+      .summary('generate deployment files, OpenAPI, clients, alerts and more')
+      .description('export declarations in formats that other tools read'),
   )
   addImportCommands(
     cli.command('import').description('generate a contract from an API description'),

@@ -38,7 +38,6 @@ export async function addDevCommands(cli: Command): Promise<void> {
   for (const name of DEV_COMMANDS) {
     cli
       .command(name, { hidden: true })
-
       .allowUnknownOption()
       .allowExcessArguments()
       .action(() => {

@@ -17,6 +17,7 @@ import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from './shards/commands.ts'
 import { addOverrideCommands } from './overrides/override-commands.ts'
 import { reportFailure } from './output.ts'
+import { formatOverview } from './overview.ts'
 
 /** Runs the command that `args` name. If it fails, prints why and sets the exit code. */
 export async function runProgram(args: readonly string[]): Promise<void> {
@@ -31,9 +32,7 @@ export async function runProgram(args: readonly string[]): Promise<void> {
 
 /** Creates the `holdfast` command with all of its subcommands. */
 export async function createProgram(): Promise<Command> {
-  const cli = new Command('holdfast')
-    .description('Run, simulate and operate a system of Holdfast services.')
-    .version(version())
+  const cli = new Command('holdfast').version(version())
 
   await addDevCommands(cli)
   addOperationalCommands(cli)
@@ -41,7 +40,8 @@ export async function createProgram(): Promise<Command> {
     each.exitOverride().showHelpAfterError('See holdfast --help.')
     rejectRepeatedOptions(each)
   }
-  return cli
+  // A subcommand inherits the settings that exist when it is created, so this comes last.
+  return cli.configureHelp({ formatHelp: formatOverview })
 }
 
 /**
@@ -65,9 +65,10 @@ function rejectRepeatedOptions(command: Command): void {
 }
 
 function addOperationalCommands(cli: Command): void {
-  cli.commandsGroup('Operate:')
+  cli.commandsGroup('operate')
   cli
     .command('migrate')
+    .summary('apply the migrations of every service')
     .description('apply the migrations of every service, and print what was applied')
     .argument(...FOLDER_ARGUMENT)
     .option('--dry-run', 'only print what would be applied')
@@ -80,6 +81,7 @@ function addOperationalCommands(cli: Command): void {
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
   cli
     .command('doctor')
+    .summary('check a deployment against its declarations')
     .description('check the deployment against its declarations; exit with 1 if a check fails')
     .argument(...FOLDER_ARGUMENT)
     .option('--instances <n>', 'instances of each service, for the connection budget', '1')
@@ -96,12 +98,10 @@ function addOperationalCommands(cli: Command): void {
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./restored.ts')).runRestored(folder, options))
-  addOverrideCommands(
-    cli.command('overrides').description('pause or throttle work during an incident'),
-  )
-  addJobCommands(cli.command('jobs').description('inspect, retry and cancel jobs'))
+  addOverrideCommands(addEveryday(cli, 'overrides', 'pause or throttle work during an incident'))
+  addJobCommands(addEveryday(cli, 'jobs', 'inspect, retry and cancel jobs'))
   addWorkflowCommands(
-    cli.command('workflows').description('inspect, retry and cancel the runs of workflows'),
+    addEveryday(cli, 'workflows', 'inspect, retry and cancel the runs of workflows'),
   )
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(
@@ -113,8 +113,12 @@ function addOperationalCommands(cli: Command): void {
   addReconcileCommands(cli.command('reconcile').description('inspect drift and run comparisons'))
   addKafkaCommands(cli.command('kafka').description('inspect, resume and replay Kafka topics'))
   addDeadLetterCommands(
-    cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
+    addEveryday(cli, 'dead-letters', 'inspect, redrive and skip dead-lettered events'),
   )
+}
+
+function addEveryday(cli: Command, name: string, text: string): Command {
+  return cli.command(name).summary(text).description(text)
 }
 
 const doctor = () => import('./doctor/doctor.ts')
