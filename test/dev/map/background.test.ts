@@ -18,7 +18,6 @@ import {
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 import {
-  aggregateTelemetry,
   buildMap,
   diffMaps,
   renderMermaid,
@@ -32,6 +31,7 @@ import { runCli } from '../../support/command-line.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks } from '../../support/leaders/system.ts'
 import { createTravel, database, defaults, travel, trips } from '../../support/travel/system.ts'
+import { aggregateTelemetry } from '../../support/aggregate-telemetry.ts'
 
 const map = buildMap(travel)
 

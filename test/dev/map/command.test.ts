@@ -96,39 +96,17 @@ test('two services that share a database are reported', async () => {
   assert.match(out, /error shared-database {2}db\(a\+b\): a and b share a database/)
 })
 
-test('a truncated trace file is reported with its line, and a log without telemetry events is rejected', async () => {
+test('a truncated trace file is reported with its line', async () => {
   writeFileSync(join(root, 'cut.json'), '{"resourceSpans":[]}\n{"resourceSpans":[{"scope')
   const { code, out, errors } = await holdfast('map', '--from-otlp', 'cut.json')
 
   assert.deepEqual([code, out], [3, ''])
   assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*truncated JSON/)
-  const logs = await holdfast('map', writeProject('chain', chain), '--observed', 'cut.json')
-  assert.equal(logs.code, 2)
-  assert.match(logs.errors, /cut\.json has 2 lines, but none of them is a Holdfast telemetry event/)
 })
 
-test('an undeclared edge in the log of a running system is shown, with exit code 1', async () => {
-  const event = {
-    type: 'call.completed',
-    edge: 'c>a.get',
-    outcome: 'ok',
-    attempts: 1,
-    durationMs: 5,
-  }
-  // The last line was truncated by a crash.
-  writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(event)}\n{"type":"cal`)
-  const { code, out } = await holdfast('map', writeProject('chain', chain), '--observed', 'c.jsonl')
-
-  assert.equal(code, 1)
-  assert.match(out, /c +\.\.get\.\.> +a +UNDECLARED; observed: p50 5 ms/)
-  assert.match(out, /error undeclared-edge {2}c>a\.get was used 1 time but is not declared/)
-})
-
-test('an invalid team, number, capacity or combination of flags is rejected by name', async () => {
+test('an invalid number, capacity or combination of flags is rejected by name', async () => {
   const at = writeProject('chain', chain)
   const wrong = [
-    [['--svg', 'map.svg', '--team', 'sales'], /shop has no team 'sales'/],
-    [['--team', 'sales'], /--team applies only to the SVG diagram.*\n.*--svg/],
     [['--from-otlp', 'no.json', '--svg', 'map.svg'], /--svg cannot be used with --from-otlp/],
     [['--from-otlp', 'no.json', '--max-depth', '3'], /--max-depth cannot be used with --from-otlp/],
     [

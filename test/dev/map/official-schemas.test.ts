@@ -12,12 +12,7 @@ import { z } from 'zod'
 import { generateAsyncApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import { shop as kafkaShop } from '../../support/kafka-shop/system.ts'
 import type { Json } from '../../../packages/dev/src/map/render/json.ts'
-import {
-  type JsonObject,
-  toJson,
-  buildMap,
-  aggregateTelemetry,
-} from '../../../packages/dev/src/map/index.ts'
+import { type JsonObject, toJson, buildMap } from '../../../packages/dev/src/map/index.ts'
 import {
   contract,
   event,
@@ -31,6 +26,7 @@ import { market } from '../../../examples/market/system.ts'
 import { chain, buildSystem } from '../../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../../support/payments.ts'
 import { travel } from '../../support/travel/system.ts'
+import { aggregateTelemetry } from '../../support/aggregate-telemetry.ts'
 
 // Both packages are CommonJS, and their types declare a default export that does not exist at run
 // time.

@@ -95,12 +95,9 @@ test('an unchanged working tree has no differences and no breaking changes', asy
   assert.deepEqual([code, /No breaking changes\./.test(out)], [0, true])
 })
 
-test('assumptions and observations do not count as differences', async () => {
-  const log = join(parent, 'log.jsonl')
-  writeFileSync(log, '{"type":"call.completed","edge":"orders>bank.pay","outcome":"ok"}')
-
+test('assumptions do not count as differences', async () => {
   const { out } = await run(
-    ['map', '--diff', 'HEAD', '--rate', '9000', '--observed', log],
+    ['map', '--diff', 'HEAD', '--rate', '9000'],
     {},
     { HOLDFAST_NATS_URL: 'nats://n0' },
   )

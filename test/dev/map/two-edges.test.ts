@@ -10,7 +10,6 @@ import {
   type FindingCode,
   buildMap,
   type MapOptions,
-  aggregateTelemetry,
   type SystemMap,
 } from '../../../packages/dev/src/map/index.ts'
 import {
@@ -25,6 +24,7 @@ import {
   system,
   type System,
 } from '../../../packages/holdfast/src/model/index.ts'
+import { aggregateTelemetry } from '../../support/aggregate-telemetry.ts'
 
 const keyed = { input: voidSchema, output: voidSchema, idempotencyKey: 'from-caller' } as const
 const payments = contract('payments', { charge: command(keyed) })

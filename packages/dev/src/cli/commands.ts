@@ -287,8 +287,6 @@ function addAnalysisCommands(cli: Command): void {
       '--from-otlp <file>',
       'print the edges in exported OpenTelemetry traces as JSON, without a system.ts',
     )
-    .option('--team <name>', 'draw only the services of one team and those connected to them')
-    .option('--observed <files...>', 'compare the declarations with the logs of a running system')
     .option('--simulate <seeds>', 'compare the declarations with this many simulated runs')
     .option('--availability <percent...>', 'assumed availability, such as 99.9 or provider=99.5')
     .option('--rate <count>', 'requests per second at each entry point')

@@ -139,7 +139,7 @@ async function startWithTools(
   const log: LogListener = (record) => reportLog(record, logs, asJson)
   const checkEdges = watchUndeclaredEdges(system, (edge) => reportUndeclaredEdge(edge, asJson))
   const onTelemetry = createTelemetryPrinter(asJson, (event) => {
-    // `holdfast map --observed` needs every event, and `onLog` receives only some.
+    // The log files keep every event, but `onLog` receives only some.
     logs.write(toEventRecord(event, nodeClock.wallMs()))
     checkEdges(event)
   })

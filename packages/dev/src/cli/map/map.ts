@@ -26,14 +26,13 @@ import {
   buildMap,
   type MapOptions,
   renderMermaid,
-  type Observation,
   type SystemMap,
   renderSvg,
   renderText,
   type Tone,
 } from '../../map/index.ts'
 import { printDifferences } from './diff.ts'
-import { observeLogs, observeSimulatedRuns } from './observed.ts'
+import { observeSimulatedRuns } from './observed.ts'
 import {
   parseAssumptions,
   parseThresholds,
@@ -51,7 +50,14 @@ export async function map(path: string, options: MapCommandOptions): Promise<voi
   // The path may be a scenario file, to select one of several in a folder.
   const folder = /\.sim\.\w+$/.test(path) ? dirname(path) : path
   const system = await loadSystem(folder)
-  const observation = await loadObservation(path, system, options)
+  const observation =
+    options.simulate === undefined
+      ? undefined
+      : await observeSimulatedRuns(
+          path,
+          system,
+          parseInteger('--simulate', options.simulate, 100_000),
+        )
   const assumptions = { ...parseAssumptions(options), ...configuredBroker(system) }
   const systemMap = buildMap(system, {
     ...assumptions,
@@ -80,25 +86,13 @@ function configuredBroker(system: System): Pick<MapOptions, 'broker'> {
   return nats === undefined ? {} : { broker: natsGuarantees(nats.replicas) }
 }
 
-/** Loads the observed traffic to compare with the declared edges, if any was requested. */
-async function loadObservation(
-  folder: string,
-  system: System,
-  { observed, simulate }: MapCommandOptions,
-): Promise<Observation | undefined> {
-  if (observed !== undefined) return observeLogs(observed)
-  if (simulate === undefined) return undefined
-  return observeSimulatedRuns(folder, system, parseInteger('--simulate', simulate, 100_000))
-}
-
 async function printMap(
   systemMap: SystemMap,
   breaches: readonly ThresholdViolation[],
   options: MapCommandOptions,
 ): Promise<void> {
-  const { svg, team } = options
-  if (svg !== undefined)
-    await writeOutputFile(svg, renderSvg(systemMap, team === undefined ? {} : { team }))
+  const { svg } = options
+  if (svg !== undefined) await writeOutputFile(svg, renderSvg(systemMap))
   if (options.json) return printJson({ ...Object(toJson(systemMap)), breaches })
   if (options.mermaid) return print(renderMermaid(systemMap).trimEnd())
   if (svg !== undefined) return print(svg)

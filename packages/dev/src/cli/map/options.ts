@@ -9,14 +9,12 @@ export interface MapCommandOptions {
   readonly json?: boolean
   readonly mermaid?: boolean
   readonly svg?: string
-  readonly team?: string
   readonly diff?: string
   readonly fromOtlp?: string
   readonly availability?: readonly string[]
   readonly rate?: string
   readonly capacity?: readonly string[]
   readonly instances?: readonly string[]
-  readonly observed?: readonly string[]
   readonly simulate?: string
   readonly maxAmplification?: string
   readonly maxLatency?: string
@@ -28,7 +26,7 @@ export interface MapCommandOptions {
 const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json'])
 
 /** The options that render a single map, and so cannot be used with `--diff`. */
-const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team'])
+const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg'])
 
 /**
  * Rejects options that would be ignored, because an ignored threshold would look like one that was
@@ -37,7 +35,7 @@ const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team
  * @throws HF_USAGE (effect none) naming the option.
  */
 export function assertCompatibleOptions(options: MapCommandOptions): void {
-  const { fromOtlp, diff, svg, team } = options
+  const { fromOtlp, diff } = options
   const isIgnored = (name: string): boolean =>
     fromOtlp === undefined ? SINGLE_MAP_OPTIONS.has(name) : !OTLP_OPTIONS.has(name)
   const ignored = Object.keys(options).find(isIgnored)
@@ -53,9 +51,6 @@ export function assertCompatibleOptions(options: MapCommandOptions): void {
       fix: `Run \`holdfast map\` once with ${toFlag(ignored)}, and once with --diff.`,
     })
   }
-  if (team === undefined || svg !== undefined) return
-  const detail = '--team applies only to the SVG diagram'
-  throw new HoldfastError('HF_USAGE', { detail, fix: 'Add --svg map.svg.' })
 }
 
 /** Converts `maxDepth` to `--max-depth`. */

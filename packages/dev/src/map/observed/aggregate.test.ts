@@ -4,8 +4,9 @@ import fc from 'fast-check'
 import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { Histogram } from './histogram.ts'
-import { type AnyTelemetryEvent, aggregateTelemetry } from './aggregate.ts'
+import { type AnyTelemetryEvent } from './aggregate.ts'
 import { buildMap, type SystemMap } from '../system-map.ts'
+import { aggregateTelemetry } from '../../../../../test/support/aggregate-telemetry.ts'
 
 function callEvent(edge: string, durationMs: number, attempts = 1): TelemetryEvent {
   return {

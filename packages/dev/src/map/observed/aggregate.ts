@@ -2,19 +2,19 @@
  * Aggregates the telemetry events of a running system into statistics for each edge and handler.
  *
  * The result does not depend on the order of the events. Events that do not concern an edge are
- * skipped, so a complete log file can be used as input.
+ * skipped.
  *
  * Events are typed structurally here so that the map does not depend on the runtime that emits
  * them.
  *
  * Invariants:
  *   O1. Each collection holds at most NAMES_MAX edges or handlers. Events for any others are
- *       counted in `dropped`.
+ *       ignored.
  */
 import { escapeText } from 'holdfast/internal'
 import { Histogram } from './histogram.ts'
 
-/** A telemetry event or a parsed log line: any object with a `type`. */
+/** A telemetry event: any object with a `type`. */
 export interface AnyTelemetryEvent {
   readonly type: string
   readonly [field: string]: unknown
@@ -60,19 +60,11 @@ export interface Observation {
   readonly served: ReadonlyMap<string, number>
   /** Request counts between pairs of services, if the network was monitored. */
   readonly links: ReadonlyMap<string, number>
-  readonly dropped: number
 }
 
 /** Returns true if either end of the edge reported using it. */
 export function wasUsed({ calls, events, served }: Observation, name: string): boolean {
   return calls.has(name) || events.has(name) || served.has(name)
-}
-
-/** Aggregates telemetry events into an observation. */
-export function aggregateTelemetry(telemetry: Iterable<AnyTelemetryEvent>): Observation {
-  const aggregator = new TelemetryAggregator()
-  for (const each of telemetry) aggregator.record(each)
-  return aggregator.observation()
 }
 
 const NAMES_MAX = 20_000
@@ -103,7 +95,6 @@ export class TelemetryAggregator {
   }
   readonly #servedCounts = new Map<string, number>()
   readonly #links = new Map<string, number>()
-  #dropped = 0
 
   /** Records one telemetry event. */
   record(record: AnyTelemetryEvent): void {
@@ -122,7 +113,7 @@ export class TelemetryAggregator {
 
   /** Records a network request from one service to another, whose operation is not known. */
   recordLink(link: string): void {
-    this.#count(this.#links, link, 1)
+    this.#count(this.#links, link)
   }
 
   /** Returns the statistics collected so far. */
@@ -146,7 +137,6 @@ export class TelemetryAggregator {
       handlers: mapValues(handlers, (each) => each.percentiles()),
       served: new Map(this.#servedCounts),
       links: new Map(this.#links),
-      dropped: this.#dropped,
     }
   }
 
@@ -170,13 +160,12 @@ export class TelemetryAggregator {
     const [caller, operation] = [stringField(record, 'caller'), stringField(record, 'operation')]
     this.#statsFor('handlers', operation)?.durations.add(numberField(record, 'durationMs'))
     if (caller !== undefined && operation?.includes('.') === true)
-      this.#count(this.#servedCounts, `${caller}>${operation}`, 1)
+      this.#count(this.#servedCounts, `${caller}>${operation}`)
   }
 
-  #count(counts: Map<string, number>, name: string, increment: number): void {
+  #count(counts: Map<string, number>, name: string): void {
     const known = counts.get(name)
-    if (known === undefined && counts.size >= NAMES_MAX) this.#dropped += 1
-    else counts.set(name, (known ?? 0) + increment)
+    if (known !== undefined || counts.size < NAMES_MAX) counts.set(name, (known ?? 0) + 1)
   }
 
   /**
@@ -208,10 +197,7 @@ export class TelemetryAggregator {
     const statsByName = this.#stats[kind]
     const known = statsByName.get(name)
     if (known !== undefined) return known
-    if (statsByName.size >= NAMES_MAX) {
-      this.#dropped += 1
-      return undefined
-    }
+    if (statsByName.size >= NAMES_MAX) return undefined
     const created = new EdgeStats()
     statsByName.set(name, created)
     return created

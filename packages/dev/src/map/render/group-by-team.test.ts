@@ -3,13 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../../holdfast/src/base/errors/index.ts'
 import { type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { groupByTeam } from './group-by-team.ts'
-import { aggregateTelemetry } from '../observed/aggregate.ts'
 import { buildDiagram } from './diagram.ts'
 import { renderSvg } from './svg.ts'
 import { buildMap } from '../system-map.ts'
+import { aggregateTelemetry } from '../../../../../test/support/aggregate-telemetry.ts'
 
 const plan: Plan = {
   web: {
@@ -25,7 +24,7 @@ const plan: Plan = {
 const map = buildMap(buildSystem(plan))
 
 test('each team becomes one node, and all calls between two teams become one edge', () => {
-  const { nodes, edges } = groupByTeam(buildDiagram(map), map, undefined)
+  const { nodes, edges } = groupByTeam(buildDiagram(map), map)
 
   assert.deepEqual(
     nodes.map(({ name, lines }) => `${name}: ${lines.map(({ text }) => text).join(', ')}`),
@@ -49,7 +48,7 @@ test('each team becomes one node, and all calls between two teams become one edg
 })
 
 test('P1: every edge between two nodes is counted in exactly one merged edge', () => {
-  const { edges } = groupByTeam(buildDiagram(map), map, undefined)
+  const { edges } = groupByTeam(buildDiagram(map), map)
   const events = edges.find(({ kind, source }) => kind === 'event' && source === 'team shop')
 
   assert.equal(events?.lines[0]?.text, '2 events')
@@ -68,7 +67,7 @@ test('P2: violated limits and undeclared edges stay visible after grouping', () 
     { type: 'call.completed', edge: 'mail>web.get', outcome: 'ok', attempts: 1, durationMs: 1 },
   ])
   const observedMap = buildMap(buildSystem(plan), { observation })
-  const { edges } = groupByTeam(buildDiagram(observedMap), observedMap, undefined)
+  const { edges } = groupByTeam(buildDiagram(observedMap), observedMap)
   const merged = edges.find(({ kind, target }) => kind === 'call' && target === 'team goods')
 
   assert.equal(merged?.lines[0]?.text, '2 calls')
@@ -78,37 +77,13 @@ test('P2: violated limits and undeclared edges stay visible after grouping', () 
 
 test('P3: an undeclared edge is never merged with declared edges', () => {
   const called = { type: 'call.completed', outcome: 'ok', attempts: 1, durationMs: 1 }
-  const observation = aggregateTelemetry([
-    { ...called, edge: 'stock>mail.get' },
-    { ...called, edge: 'web>cart.pay' },
-  ])
+  const observation = aggregateTelemetry([{ ...called, edge: 'stock>mail.get' }])
   const observedMap = buildMap(buildSystem(plan), { observation })
-  const undeclaredLabels = (expandedTeam?: string): readonly string[] =>
-    groupByTeam(buildDiagram(observedMap), observedMap, expandedTeam)
-      .edges.filter(({ status }) => status === 'undeclared')
-      .map((edge) => `${edge.target}: ${edge.lines.map(({ text }) => text).join(', ')}`)
+  const undeclaredLabels = groupByTeam(buildDiagram(observedMap), observedMap)
+    .edges.filter(({ status }) => status === 'undeclared')
+    .map((edge) => `${edge.target}: ${edge.lines.map(({ text }) => text).join(', ')}`)
 
-  assert.deepEqual(undeclaredLabels(), ['team no team: get, undeclared'])
-  assert.deepEqual(undeclaredLabels('shop'), ['cart: pay, undeclared'])
-})
-
-test('an expanded team shows its services and the teams that it interacts with', () => {
-  const { nodes, edges } = groupByTeam(buildDiagram(map), map, 'shop')
-
-  assert.deepEqual(
-    nodes.map(({ name }) => name),
-    ['web', 'cart', 'team find', 'team goods'],
-  )
-  assert.ok(edges.some(({ source, target }) => source === 'web' && target === 'cart'))
-  assert.ok(!edges.some(({ source }) => source === 'team find'))
-  assert.match(renderSvg(map, { team: 'shop' }), /planned: team shop/)
-})
-
-test('an unknown team is rejected with the list of valid teams', () => {
-  assert.throws(
-    () => renderSvg(map, { team: 'sales' }),
-    (error) => isHoldfastError(error, 'HF_USAGE') && error.fix.includes('shop, find, goods'),
-  )
+  assert.deepEqual(undeclaredLabels, ['team no team: get, undeclared'])
 })
 
 test('a system that is too large to draw is grouped automatically', () => {

@@ -6,11 +6,12 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../../../../holdfast/src/base/errors/index.ts'
 import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { renderMermaid } from './mermaid.ts'
-import { type AnyTelemetryEvent, aggregateTelemetry } from '../observed/aggregate.ts'
+import { type AnyTelemetryEvent } from '../observed/aggregate.ts'
 import { buildDiagram } from './diagram.ts'
 import { renderSvg } from './svg.ts'
 import { buildMap } from '../system-map.ts'
 import { renderText } from './text.ts'
+import { aggregateTelemetry } from '../../../../../test/support/aggregate-telemetry.ts'
 
 const plan: Plan = {
   web: { calls: { orders: { deadline: '2s', maxAttempts: 3 } }, route: 'GET /web' },

@@ -2,44 +2,26 @@
  * SVG renderer for the service map. It draws one node per service, or one per team if the system is
  * large.
  */
-import {
-  HoldfastError,
-  formatCount,
-  formatDuration,
-  formatList,
-  plural,
-  formatPercent,
-} from 'holdfast/internal'
-import { groupByTeam, listTeams } from './group-by-team.ts'
+import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
+import { groupByTeam } from './group-by-team.ts'
 import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
 import { renderSvgPage } from './svg-page.ts'
 import type { MapAssumptions, SystemMap } from '../system-map.ts'
 import { renderText } from './text.ts'
 
-/** Options for `renderSvg`. */
-export interface SvgOptions {
-  /**
-   * Draws only this team's services and the nodes that they interact with.
-   *
-   * @defaultValue the whole system
-   */
-  readonly team?: string
-}
-
 /**
  * Renders the map as an SVG document. A system that is too large to draw in full is grouped by
  * team.
  *
- * @throws HF_USAGE (effect none) if the diagram is still too large after grouping, or if `team`
- *   does not exist.
+ * @throws HF_USAGE (effect none) if the diagram is still too large after grouping.
  * @example
  * const svg = renderSvg(buildMap(market))
  */
-export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
-  const diagram = selectDiagram(map, team)
+export function renderSvg(map: SystemMap): string {
+  const diagram = selectDiagram(map)
   const caption = {
     title: `Service map of ${map.graph.system}`,
-    name: team === undefined ? map.graph.system : `${map.graph.system}: team ${team}`,
+    name: map.graph.system,
     header: buildHeader(map, diagram),
     footer: buildFooter(map),
     description: renderText(map),
@@ -47,24 +29,11 @@ export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
   return renderSvgPage(diagram, caption)
 }
 
-function selectDiagram(map: SystemMap, team: string | undefined): Diagram {
+function selectDiagram(map: SystemMap): Diagram {
   const full = buildDiagram(map)
-  const teams = listTeams(map)
-  if (team !== undefined && !teams.includes(team)) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${map.graph.system} has no team '${team}'`,
-      fix:
-        teams.length === 0
-          ? NO_TEAMS_FIX
-          : `Use one of these teams: ${formatList(teams, ', ', 12)}.`,
-    })
-  }
-  if (team === undefined && (fitsSizeLimits(full) || teams.length === 0)) {
-    assertFitsSizeLimits(full, NO_TEAMS_FIX)
-    return full
-  }
-  const diagram = groupByTeam(full, map, team)
-  assertFitsSizeLimits(diagram, 'Draw one team with `--team`, or print the map as text or JSON.')
+  const hasTeams = map.graph.services.some(({ team }) => team !== undefined)
+  const diagram = fitsSizeLimits(full) || !hasTeams ? full : groupByTeam(full, map)
+  assertFitsSizeLimits(diagram, hasTeams ? 'Print the map as text or JSON.' : NO_TEAMS_FIX)
   return diagram
 }
 
