@@ -9,7 +9,7 @@
 import { writeFileSync } from 'node:fs'
 import { openPgliteMemory } from '../packages/dev/src/pglite/index.ts'
 import { buildMap, renderSvg, renderText } from '../packages/dev/src/map/index.ts'
-import { observedTable } from '../packages/dev/src/map/observed/observed-table.ts'
+import { observedTable } from './observed-table.ts'
 import { observeSimulation } from '../packages/dev/src/sim/index.ts'
 import { FAULT_KINDS } from '../packages/dev/src/sim/kernel/faults/fault.ts'
 import { scenario } from '../examples/market/market.sim.ts'

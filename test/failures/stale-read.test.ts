@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkSessions, type SessionEntry } from '../../packages/dev/src/check/index.ts'
+import { checkSessions, type SessionEntry } from '../support/replicas/session-guarantees.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import {

@@ -1,5 +1,5 @@
 /**
- * The result types shared by the event, fencing and session checkers.
+ * The result types shared by the event and fencing checkers.
  */
 import { HISTORY_LENGTH_MAX, invalidHistoryError } from './history.ts'
 
@@ -49,6 +49,6 @@ export class FindingCollector<Rule extends string> {
 export function validateLength(history: readonly unknown[]): void {
   if (history.length > HISTORY_LENGTH_MAX)
     throw invalidHistoryError(
-      `the history has ${history.length} entries, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each edge, resource or session separately`,
+      `the history has ${history.length} entries, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each edge or resource separately`,
     )
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { checkSessions, type SessionEntry } from './session-guarantees.ts'
+import { checkSessions, type SessionEntry } from '../support/replicas/session-guarantees.ts'
 
 function entry(
   session: string,

@@ -2,12 +2,16 @@
  * Renders a Markdown table that compares declared and observed behavior, for use in a README. It
  * has one row per call edge, one per service that consumes events, and one per undeclared edge.
  */
-import { formatCompletionRate, formatCallPolicy, describeDeliveries } from '../render/edge-label.ts'
-import { findUndeclaredEdges } from './undeclared-edges.ts'
-import type { EventEdge } from '../graph.ts'
-import type { Observation, ObservedEvents } from './aggregate.ts'
-import { groupWithFirst } from '../render/diagram.ts'
-import type { SystemMap } from '../system-map.ts'
+import {
+  formatCompletionRate,
+  formatCallPolicy,
+  describeDeliveries,
+} from '../packages/dev/src/map/render/edge-label.ts'
+import { findUndeclaredEdges } from '../packages/dev/src/map/observed/undeclared-edges.ts'
+import type { EventEdge } from '../packages/dev/src/map/graph.ts'
+import type { Observation, ObservedEvents } from '../packages/dev/src/map/observed/aggregate.ts'
+import { groupWithFirst } from '../packages/dev/src/map/render/diagram.ts'
+import type { SystemMap } from '../packages/dev/src/map/system-map.ts'
 import { formatCount, formatDuration } from 'holdfast/internal'
 
 /**

@@ -18,7 +18,11 @@
  *
  * Source: Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994).
  */
-import { FindingCollector, type Findings, validateLength } from './finding.ts'
+import {
+  FindingCollector,
+  type Findings,
+  validateLength,
+} from '../../../packages/dev/src/check/finding.ts'
 
 /** A read or a write of one key in one session. */
 export interface SessionEntry {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { buildSystem } from '../../../../../test/support/map-systems.ts'
-import { type AnyTelemetryEvent } from './aggregate.ts'
-import { observedTable } from './observed-table.ts'
-import { buildMap } from '../system-map.ts'
-import { aggregateTelemetry } from '../../../../../test/support/aggregate-telemetry.ts'
+import { buildSystem } from '../../support/map-systems.ts'
+import { type AnyTelemetryEvent } from '../../../packages/dev/src/map/observed/aggregate.ts'
+import { observedTable } from '../../../tools/observed-table.ts'
+import { buildMap } from '../../../packages/dev/src/map/system-map.ts'
+import { aggregateTelemetry } from '../../support/aggregate-telemetry.ts'
 
 const plan = {
   web: { calls: { orders: {} } },
