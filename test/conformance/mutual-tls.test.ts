@@ -8,7 +8,7 @@ import { createServer as createHttpsServer } from 'node:https'
 import { type AddressInfo, connect, type Server, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { getCACertificates, setDefaultCACertificates, TLSSocket } from 'node:tls'
-import { mutualTlsNetwork, nodeListener, withHeaders } from 'holdfast/node'
+import { mutualTlsNetwork, nodeListener } from 'holdfast/node'
 import { Authenticator } from '../../packages/holdfast/src/adapters/tls/authenticator.ts'
 import { CertificateFiles } from '../../packages/holdfast/src/adapters/tls/certificate-files.ts'
 import { createTlsServer } from '../../packages/holdfast/src/adapters/tls/tls-server.ts'
@@ -16,6 +16,7 @@ import { ServiceIdentities } from '../../packages/holdfast/src/policy/index.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
 import { createCa, eventually, IDENTITY, issueFor } from '../support/test-pki.ts'
 import { ask, askOn, TlsRig } from '../support/tls-rig.ts'
+import { withHeaders } from '../../packages/holdfast/src/adapters/http/with-headers.ts'
 
 const ca = await createCa()
 const ordersPair = await issueFor('orders', ca)

@@ -1,6 +1,6 @@
 /**
- * Tests the rate limit and `server-timing` response headers. They must be absent
- * unless the service enables them. One caller sends requests to a real port until
+ * Tests the rate limit response headers. They must be absent
+ * unless the service has a quota. One caller sends requests to a real port until
  * its quota is exhausted.
  */
 import assert from 'node:assert/strict'
@@ -55,20 +55,11 @@ test('responses report the remaining quota, including when the request is reject
     assert.equal(headers['ratelimit-policy'], '"caller";q=2;w=200')
 })
 
-test('with serverTiming, a response reports its queue time and handler time', async () => {
-  const [response] = await sendCharges({ serverTiming: true }, 1)
-
-  const reported = response?.headers['server-timing'] ?? ''
-  const [, queueMs, handlerMs] =
-    /^queue;dur=(\d+\.\d), handler;dur=(\d+\.\d)$/.exec(reported) ?? assert.fail(reported)
-  assert.ok(Number(queueMs) >= 0 && Number(handlerMs) > 0, reported)
-})
-
-test('T1: neither header is sent unless the service enables it', async () => {
+test('T1: no rate limit header is sent unless the service has a quota', async () => {
   const [response] = await sendCharges({}, 1)
 
   const reported = Object.keys(response?.headers ?? {}).filter((name) =>
-    /ratelimit|timing/.test(name),
+    name.startsWith('ratelimit'),
   )
   assert.equal(response?.status, 201)
   assert.deepEqual(reported, [])

@@ -2,10 +2,11 @@
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
 import { command, contract, edge, query } from 'holdfast'
-import { type ClientOptions, createClient, withHeaders } from 'holdfast/node'
+import { type ClientOptions, createClient } from 'holdfast/node'
 import { z } from 'zod'
 import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
 import { ManualWorld, type SentRequest } from './manual-world.ts'
+import { withHeaders } from '../../packages/holdfast/src/adapters/http/with-headers.ts'
 
 const [input, output] = [z.object({}), z.object({ id: z.string() })]
 const key = (): string => 'order-1'

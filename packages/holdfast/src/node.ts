@@ -38,7 +38,6 @@ export {
   type RunningWorker,
   startWorker,
   type WorkerOptions,
-  withHeaders,
   wrap,
   wrapFetch,
   type Fetch,

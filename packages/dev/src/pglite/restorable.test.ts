@@ -40,21 +40,6 @@ for (const by of ['memory', 'dump'] as const) {
       await assert.rejects(database.query('select * from more'), { code: '42P01' })
     })
 
-    test('a fork starts from the current state and is independent of the original', async () => {
-      await shop.restore()
-      await shop.database.exec('insert into orders (cents) values (7)')
-      const fork = await shop.fork()
-
-      await shop.restore()
-      await fork.database.exec('delete from orders where cents = 500')
-      const forked = await fork.restore()
-
-      const count = 'select count(*)::int as orders from orders'
-      assert.deepEqual(await forked.query(count).then(rowsOf), [{ orders: 2 }])
-      assert.deepEqual(await shop.database.query(count).then(rowsOf), [{ orders: 1 }])
-      await fork.close()
-    })
-
     if (by === 'memory')
       test('restore fails while a transaction is open', async () => {
         await shop.database.exec('begin')

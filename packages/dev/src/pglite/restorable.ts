@@ -113,13 +113,6 @@ export class Restorable {
     return this.#database
   }
 
-  /** Creates an independent database whose saved state is the current state of this one. */
-  async fork(): Promise<Restorable> {
-    await waitUntilIdle(this.#database)
-    const files = await dumpFiles(this.#database)
-    return Restorable.of(await open(this.#options.pglite, files), this.#options)
-  }
-
   async close(): Promise<void> {
     await this.#database.close()
   }
@@ -183,9 +176,7 @@ async function fingerprint(database: PGlite): Promise<string> {
 async function waitUntilIdle(database: PGlite): Promise<void> {
   await database.query('select 1')
   if (database.isInTransaction()) {
-    throw new Error(
-      'a transaction is open: commit or roll it back before restoring or forking the database',
-    )
+    throw new Error('a transaction is open: commit or roll it back before restoring the database')
   }
 }
 

@@ -116,7 +116,7 @@ test('G3: an option that cannot be enforced is rejected by name', () => {
     [{ ops: { balance: { breaker: { failureRate: 50 } } } }, /breaker\.failureRate is 50/],
     [
       { ops: { balance: { cache: { maxAge: '1s', maxEntries: 0 } } } },
-      /cache\.maxEntries must be .* but is 0/,
+      /unknown option 'maxEntries'/,
     ],
   ] as const)
     assert.throws(() => declareEdge(options), matchesError('HF_DECLARATION_INVALID', part))

@@ -176,8 +176,6 @@ export interface CacheOption {
    * @defaultValue '5m'
    */
   readonly staleIfError?: Duration
-  /** The maximum number of cached responses, from 1 to 100,000. @defaultValue 1000 */
-  readonly maxEntries?: number
   /**
    * Returns anything other than the input that the response depends on, such as the current tenant.
    * It runs in the context of the call, and its result becomes part of the cache key.
@@ -423,16 +421,14 @@ function resolveCache(name: string, declared: CacheOption | undefined): CachePol
     'maxAge',
     'staleWhileRevalidate',
     'staleIfError',
-    'maxEntries',
     'varyBy',
   ])
-  const { maxAge, staleWhileRevalidate = '10s', staleIfError = '5m', maxEntries = 1_000 } = declared
-  assertIntegerInRange(name, 'cache.maxEntries', maxEntries, { min: 1, max: 100_000 })
+  const { maxAge, staleWhileRevalidate = '10s', staleIfError = '5m' } = declared
   return {
     maxAgeMs: durationMs(maxAge),
     staleWhileRevalidateMs: durationMs(staleWhileRevalidate),
     staleIfErrorMs: durationMs(staleIfError),
-    entriesMax: maxEntries,
+    entriesMax: 1_000,
     varyBy: declared.varyBy,
   }
 }
@@ -454,7 +450,6 @@ function indexByPolicyPath(declared: OperationDeclaration): Readonly<Record<stri
     'cache.maxAgeMs': cache?.maxAge,
     'cache.staleWhileRevalidateMs': cache?.staleWhileRevalidate,
     'cache.staleIfErrorMs': cache?.staleIfError,
-    'cache.entriesMax': cache?.maxEntries,
     'cache.varyBy': cache?.varyBy,
   }
 }

@@ -63,13 +63,6 @@ export interface ServiceOptions<
    * @defaultValue no rate limit
    */
   readonly quota?: Quota
-  /**
-   * Adds a `Server-Timing` header to responses, with the time that the request spent queued and the
-   * time that it took to handle.
-   *
-   * @defaultValue false, because timing can reveal information to untrusted clients
-   */
-  readonly serverTiming?: boolean
   /** The handlers that run at fixed times, declared with `schedule`. */
   readonly schedules?: readonly Schedule<C, Tx>[]
   /**
@@ -144,7 +137,6 @@ export interface Service extends ServiceAuth {
   readonly declared: readonly string[]
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
-  readonly serverTiming: boolean
   readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
@@ -213,7 +205,6 @@ export function service<C extends Contract, Tx, Handlers, IsSharded extends bool
     ...(options.quota === undefined ? {} : { quota: resolveQuota(where, options.quota) }),
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
-    serverTiming: options.serverTiming ?? false,
     schedules,
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
@@ -328,7 +319,6 @@ const OPTIONS: readonly string[] = [
   'authorize',
   'tenancy',
   'quota',
-  'serverTiming',
   'team',
   'objectives',
   'shardBy',

@@ -74,9 +74,7 @@ test('fixed values are explained too, such as the fraction of the deadline for t
 
 /** Returns the values of one server stage, each with its source. */
 const stageValues = (service: Partial<Service>, stageName: string): unknown => {
-  const found = explainServer({ serverTiming: false, declared: [], ...service }).find(
-    ({ name }) => name === stageName,
-  )
+  const found = explainServer({ declared: [], ...service }).find(({ name }) => name === stageName)
   return found?.isActive === true ? found.numbers.map(({ value, from }) => [value, from]) : 'absent'
 }
 

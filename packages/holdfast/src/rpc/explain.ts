@@ -71,18 +71,16 @@ export function explain(
 export function explainServer({
   quota,
   declared: declaredPaths,
-  serverTiming,
   authenticators = [],
   contract,
   tenancy,
-}: Pick<Service, 'quota' | 'declared' | 'serverTiming'> &
+}: Pick<Service, 'quota' | 'declared'> &
   Partial<Pick<Service, 'authenticators' | 'contract' | 'tenancy'>>): readonly ExplainedStage[] {
   const from = (name: string) =>
     declaredPaths.includes(name) ? ('service' as const) : ('default' as const)
   const declared = numbersAt('quota', quota).map((each) => ({ ...each, from: from(each.name) }))
   const inactive = [
-    ...(quota === undefined ? ['quota'] : []),
-    ...(quota === undefined && !serverTiming ? ['response headers'] : []),
+    ...(quota === undefined ? ['quota', 'response headers'] : []),
     ...(authenticators.length === 0 ? ['credentials'] : []),
     ...(authenticators.length === 0 && tenancy?.webhooks === undefined ? ['authorize'] : []),
     ...(authenticators.length === 0 || quota === undefined ? ['deferred quota'] : []),

@@ -54,10 +54,6 @@ export interface SimulateOptions {
   readonly onlyClients?: readonly number[]
   /** Plays the generated requests of a violation's `sequence`, instead of exploring. */
   readonly sequence?: string
-  /** Stops the clients after this many operations in total. */
-  readonly operationsMax?: number
-  /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
-  readonly untilMs?: number
   /**
    * The maximum length of the fault phase. It ends earlier if the workload finishes. Unless this
    * option is set, it also ends 10 seconds into a sleep of more than a minute.
@@ -244,8 +240,6 @@ export type Scenario = Omit<
   | 'onlyFaults'
   | 'onlyClients'
   | 'sequence'
-  | 'operationsMax'
-  | 'untilMs'
   | 'plan'
   | 'onTelemetry'
   | 'onSpan'
@@ -255,6 +249,10 @@ export type Scenario = Omit<
 
 /** The options of one run. */
 export interface RunOptions extends SimulateOptions {
+  /** Stops the clients after this many operations in total. */
+  readonly operationsMax?: number
+  /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
+  readonly untilMs?: number
   /** Makes `concurrently` run one client after another, to find out whether a failure is a race. */
   readonly isSerial?: boolean
   /** Runs only this stage of a generated workload. */

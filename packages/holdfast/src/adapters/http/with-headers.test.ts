@@ -12,9 +12,8 @@ import { withHeaders } from './with-headers.ts'
 
 function createTestClient(world: ManualWorld) {
   const network = withHeaders(world.network, (origin) => ({
-    Authorization: `Bearer for ${origin}`,
-    Accept: 'text/html',
-    'User-Agent': 'shop/1.0',
+    authorization: `Bearer for ${origin}`,
+    accept: 'text/html',
   }))
   const { clock, timers, random } = world
   return createClient({
@@ -33,7 +32,6 @@ test("a request to an external service carries its credentials along with the ca
   const { headers } = world.network.sent[0] ?? assert.fail('expected one request')
   assert.equal(headers['authorization'], 'Bearer for http://payments:1')
   assert.equal(headers['accept'], 'application/json')
-  assert.equal(headers['user-agent'], 'shop/1.0')
 })
 
 test('a request with credentials still times out at its deadline', async () => {

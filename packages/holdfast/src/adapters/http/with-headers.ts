@@ -1,18 +1,11 @@
 /**
- * Adds headers, such as the credentials of an external service, at the network layer below all
- * policies.
- *
- * They are not edge options, because edges are printed and drawn in diagrams and must not contain
- * secrets.
+ * Adds headers at the network layer, below all policies.
  */
 import type { Network, OutgoingRequest } from '../../base/world/index.ts'
 
 /**
  * Wraps a network so that each request includes the headers that `headersFor` returns for its
- * origin. Headers set by Holdfast take precedence, except for `User-Agent`.
- *
- * @example
- * const network = withHeaders(httpNetwork(), () => ({ authorization: 'Bearer token' }))
+ * origin. Their names are in lowercase. Headers set by Holdfast take precedence.
  */
 export function withHeaders(
   network: Network,
@@ -21,17 +14,9 @@ export function withHeaders(
   return {
     listen: async (address, handler) => network.listen(address, handler),
     send: async (origin, request) =>
-      network.send(origin, new RequestWithHeaders(request, lowercaseNames(headersFor(origin)))),
+      network.send(origin, new RequestWithHeaders(request, headersFor(origin))),
     prepare: async () => network.prepare?.(),
   }
-}
-
-function lowercaseNames(
-  headers: Readonly<Record<string, string>>,
-): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]),
-  )
 }
 
 /** A request with additional headers. Its signal is created only if the network reads it. */
@@ -50,8 +35,7 @@ class RequestWithHeaders implements OutgoingRequest {
   constructor(request: OutgoingRequest, extra: OutgoingRequest['headers']) {
     this.method = request.method
     this.path = request.path
-    const agent = extra['user-agent'] === undefined ? {} : { 'user-agent': extra['user-agent'] }
-    this.headers = { ...extra, ...request.headers, ...agent }
+    this.headers = { ...extra, ...request.headers }
     this.withheldHeaders = request.withheldHeaders
     this.external = request.external
     this.body = request.body

@@ -52,8 +52,6 @@ export interface JwtOptions {
    * @defaultValue `HOLDFAST_JWT_JWKS`
    */
   readonly jwks?: Setting<string>
-  /** Allows a plain HTTP URL for a host other than this machine. @defaultValue false */
-  readonly allowInsecureJwks?: boolean
   /**
    * The accepted algorithms. HS algorithms cannot be combined with others.
    *
@@ -118,7 +116,6 @@ export function jwt(options: JwtOptions = {}): Authenticator {
     'audience',
     'issuer',
     'jwks',
-    'allowInsecureJwks',
     'algorithms',
     'typ',
     'toPrincipal',
@@ -152,13 +149,13 @@ function isHmac(algorithm: string): boolean {
 
 /** The declaration alone chooses the kind of key, so neither a token nor a variable can change it. */
 function resolveAlgorithms(options: JwtOptions): readonly string[] {
-  const { secret, jwks, allowInsecureJwks } = options
+  const { secret, jwks } = options
   const { algorithms = secret === undefined ? PUBLIC_KEY_ALGORITHMS : ['HS256'] } = options
   if (algorithms.length === 0) throw invalidDeclaration('jwt', 'algorithms must not be empty')
   for (const each of algorithms)
     assertOneOf('jwt', 'an algorithm', each, [...PUBLIC_KEY_ALGORITHMS, ...HMAC_ALGORITHMS])
   const usesSecret = secret !== undefined || algorithms.some(isHmac)
-  const usesKeys = (jwks ?? allowInsecureJwks) !== undefined || !algorithms.every(isHmac)
+  const usesKeys = jwks !== undefined || !algorithms.every(isHmac)
   if (!usesSecret || !usesKeys) return algorithms
   throw invalidDeclaration(
     'jwt',
@@ -255,9 +252,8 @@ function openKeySet(jwks: string, options: JwtOptions, host: AuthenticatorHost):
     }
   }
   const isLoopback = ['localhost', '127.0.0.1', '[::1]'].includes(url.hostname)
-  const allowsHttp = isLoopback || options.allowInsecureJwks === true
-  if (url.protocol !== 'https:' && !(url.protocol === 'http:' && allowsHttp))
-    throwInvalid('jwks must be an https:// URL, unless `allowInsecureJwks` is set')
+  if (url.protocol !== 'https:' && !(url.protocol === 'http:' && isLoopback))
+    throwInvalid('jwks must be an https:// URL, unless it is on this machine')
   if (url.username !== '' || url.password !== '')
     throwInvalid('the jwks URL must not contain a user name or password')
   const keySet = new RemoteKeySet(url, host)

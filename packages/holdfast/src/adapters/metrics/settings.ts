@@ -37,12 +37,9 @@ export function readMetricsSettings(
     (registered?.trace !== undefined && own.text('OTEL_METRICS_EXPORTER') === undefined) ||
     own.text('OTEL_SDK_DISABLED')?.toLowerCase() === 'true'
   const otel = new Variables(isDisabled ? {} : environment, problems)
-  const exporter = otel.choice('OTEL_METRICS_EXPORTER', ['otlp', 'prometheus', 'none'])
-  const standard = exporter === 'prometheus' ? otel : undefined
-  const port =
-    own.number('HOLDFAST_METRICS_PORT', 1, 65_535) ??
-    (standard && (standard.number('OTEL_EXPORTER_PROMETHEUS_PORT', 1, 65_535) ?? 9_464))
-  const host = own.text('HOLDFAST_METRICS_HOST') ?? standard?.text('OTEL_EXPORTER_PROMETHEUS_HOST')
+  const exporter = otel.choice('OTEL_METRICS_EXPORTER', ['otlp', 'none'])
+  const port = own.number('HOLDFAST_METRICS_PORT', 1, 65_535)
+  const host = own.text('HOLDFAST_METRICS_HOST')
   if (!Number.isInteger(port ?? 0)) problems.push(`the metrics port ${port} is not an integer`)
   if (host !== undefined && port === undefined)
     problems.push('HOLDFAST_METRICS_HOST is set, but HOLDFAST_METRICS_PORT is not')
@@ -53,7 +50,7 @@ export function readMetricsSettings(
   if (problems.length === 0) return settings
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables. For another exporter or protocol, register your own MeterProvider first (docs/operate/metrics.md).',
+    fix: 'Correct the variables. For Prometheus, set HOLDFAST_METRICS_PORT. For another exporter or protocol, register your own MeterProvider first (docs/operate/metrics.md).',
   })
 }
 

@@ -35,7 +35,6 @@ export const header = {
   replayed: 'idempotency-replayed',
   retry: 'holdfast-retry',
   retryAfter: 'retry-after',
-  serverTiming: 'server-timing',
   traceparent: 'traceparent',
   /** On a compensation's response: whether a successful call was undone, now or earlier. */
   undone: 'holdfast-undone',

@@ -1,19 +1,16 @@
 /**
- * The stages that add rate limit and server timing headers to responses, and jitter to
- * `Retry-After`.
+ * The stages that add rate limit headers to responses, and jitter to `Retry-After`.
  *
  * Rate limit headers let a caller learn its remaining quota without being rejected, so they are
- * sent whenever the service has a quota. Timing helps to diagnose latency, but it also enables
- * timing attacks, so it is sent only if the service opts in.
+ * sent whenever the service has a quota.
  *
  * Invariants:
- *   T1. A service that declares neither a quota nor server timing skips the headers stage and sends
- *       no extra headers.
+ *   T1. A service without a quota skips the headers stage and sends no extra headers.
  *   T2. A caller that follows `RateLimit-Policy` is never rate limited.
  *   T3. Jitter never shortens `Retry-After`, and it spreads callers that were rejected together
  *       over different seconds.
  *
- * Based on W3C Server Timing and draft-ietf-httpapi-ratelimit-headers-12, whose section on resource
+ * Based on draft-ietf-httpapi-ratelimit-headers-12, whose section on resource
  * exhaustion recommends the jitter.
  */
 import type { Quota } from '../../model/index.ts'
@@ -45,24 +42,16 @@ export function retryAfterJitter({ serviceContext }: ServerContext): Interceptor
   }
 }
 
-/** Adds the rate limit and server timing headers, if the service declares them. */
+/** Adds the rate limit headers, if the service declares a quota. */
 export function responseHeaders({ serviceContext }: ServerContext): Interceptor | undefined {
-  const { quota, serverTiming } = serviceContext.service
-  if (quota === undefined && !serverTiming) return undefined
-  const policy = quota === undefined ? undefined : formatRateLimitPolicy(quota)
+  const { quota } = serviceContext.service
+  if (quota === undefined) return undefined
+  const policy = formatRateLimitPolicy(quota)
   return {
-    onResponse: ({ quotaRemaining, admitted, startedMs }, reply, nowMs) => {
-      if (reply === undefined) return
-      if (policy !== undefined && quotaRemaining !== undefined) {
-        reply.headers[header.rateLimitPolicy] = policy
-        reply.headers[header.rateLimit] = `"caller";a=${quotaRemaining}`
-      }
-      // A request that was rejected before admission has no timing to report.
-      if (serverTiming && admitted !== undefined)
-        reply.headers[header.serverTiming] = formatServerTiming(
-          admitted.waitedMs,
-          nowMs - startedMs,
-        )
+    onResponse: ({ quotaRemaining }, reply) => {
+      if (reply === undefined || quotaRemaining === undefined) return
+      reply.headers[header.rateLimitPolicy] = policy
+      reply.headers[header.rateLimit] = `"caller";a=${quotaRemaining}`
     },
   }
 }
@@ -74,12 +63,4 @@ export function responseHeaders({ serviceContext }: ServerContext): Interceptor 
  */
 export function formatRateLimitPolicy({ burst, perSecond }: Required<Quota>): string {
   return `"caller";q=${burst};w=${Math.ceil(burst / perSecond)}`
-}
-
-/**
- * Formats `Server-Timing`. All time outside the queues counts as handler time, including the
- * upload, calls and the database.
- */
-function formatServerTiming(waitedMs: number, durationMs: number): string {
-  return `queue;dur=${waitedMs.toFixed(1)}, handler;dur=${(durationMs - waitedMs).toFixed(1)}`
 }

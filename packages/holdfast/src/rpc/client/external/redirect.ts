@@ -11,9 +11,8 @@
  * Source: RFC 9110, section 15.4.
  *
  * Rejected alternatives:
- *   - Following a redirect to another origin without credentials. `withHeaders` adds credentials
- *     below this layer, where they cannot be removed, and the service could redirect to an internal
- *     host.
+ *   - Following a redirect to another origin without credentials. The service could redirect to an
+ *     internal host.
  *   - Changing POST to GET after a 301 or 302, as browsers do. The GET's 200 would confirm a
  *     command that never ran.
  */

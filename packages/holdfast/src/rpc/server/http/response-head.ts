@@ -21,7 +21,7 @@ const HEAD_BYTES_MAX = 8_192
 
 /** Headers that belong to Holdfast's protocol, to CORS, to the connection or to the body's format. */
 const RESERVED =
-  /^(holdfast-.*|access-control-.*|ratelimit(-policy)?|idempotency-replayed|traceparent|server-timing|content-(type|length|encoding)|connection|keep-alive|transfer-encoding|trailer|upgrade|set-cookie|__proto__)$/
+  /^(holdfast-.*|access-control-.*|ratelimit(-policy)?|idempotency-replayed|traceparent|content-(type|length|encoding)|connection|keep-alive|transfer-encoding|trailer|upgrade|set-cookie|__proto__)$/
 
 /** The headers and cookies of one run of a handler. */
 export class ResponseHeadBuilder implements HttpResponse {
