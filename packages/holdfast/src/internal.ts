@@ -153,7 +153,6 @@ export {
   type Sharding,
   sql,
   type HandlerExecutor,
-  type SqlExecutor,
   stalenessBoundMs,
   subscribe,
   type Subscription,
@@ -223,7 +222,6 @@ export {
 export {
   createClient,
   createReply,
-  type DecodedRequest,
   decodeExternalRequest,
   EVENTS_PATH,
   explain,
@@ -392,9 +390,4 @@ export {
   NO_EXPIRY_MS,
   serviceOfTarget,
 } from './host/index.ts'
-export {
-  describeLimits,
-  describeSelector,
-  isOverrideText,
-  type OperatorOverride,
-} from './policy/index.ts'
+export { describeLimits, describeSelector, isOverrideText } from './policy/index.ts'

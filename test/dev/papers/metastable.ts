@@ -67,7 +67,7 @@ class Stall {
   readonly #queueing: QueueSimulator
   readonly #budget: RetryBudget
   readonly #breaker: CircuitBreaker | undefined
-  readonly #admission = new AdmissionController({}, 0)
+  readonly #admission = new AdmissionController(0)
   readonly #queue: Job[] = []
   /** Call counts, indexed by the `STEP_MS` interval in which the call started. */
   readonly #started: number[] = []

@@ -56,7 +56,7 @@ const sum = (counts: Readonly<Record<Criticality, number>>): number =>
 class Service {
   readonly #load: Required<Load>
   readonly #queueing: QueueSimulator
-  readonly #admission = new AdmissionController({}, 0)
+  readonly #admission = new AdmissionController(0)
   readonly #latency = new LatencyHistogram()
   readonly #queue: { sinceMs: number; class: Criticality; isAdmitted: boolean }[] = []
   readonly #arrived = zero()

@@ -10,4 +10,4 @@ export {
   type ProbeIds,
   type ProbeOptions,
 } from './probe.ts'
-export { NoResponse, type ProbeRequest, type Target, UNDECLARED_CALLER } from './target.ts'
+export { NoResponse, type Target, UNDECLARED_CALLER } from './target.ts'

@@ -84,7 +84,7 @@ export interface Routes {
   'POST /api/shards/revert': Route<{ service: string; id: string } & Change, ChangeResult>
   'GET /api/operations': Route<NoParameters, { operations: Operation[] }>
   'POST /api/operations/send': Route<ExplorerRequest, ExplorerResponse>
-  /** Replaces the fault of an edge. It exists only if `Status.canInjectFaults` is true. */
+  /** Replaces the fault of an edge. It exists only in `holdfast dev`. */
   'POST /api/faults/set': Route<{ edge: string; fault: Fault }, ChangeResult>
   /** Removes the fault of one edge, or all faults. */
   'POST /api/faults/clear': Route<{ edge?: string }, ChangeResult>
@@ -252,7 +252,6 @@ export interface Status {
   readonly mode: 'dev' | 'attached'
   /** If true, every POST is rejected with 403. */
   readonly isReadOnly: boolean
-  readonly canInjectFaults: boolean
   /** The name under which changes are audited. */
   readonly actor: string
   readonly nowAtMs: number
@@ -473,9 +472,6 @@ export interface TraceQuery extends Paging {
   /** `error` matches a trace with a failed span. With `edge`, that edge must have failed. */
   readonly status?: 'ok' | 'error'
   readonly minDurationMs?: number
-  readonly maxDurationMs?: number
-  readonly sinceMs?: number
-  readonly untilMs?: number
 }
 
 /** Traces are listed newest first. */

@@ -78,18 +78,7 @@ export const READ_ROUTES: Handlers<'GET'> = {
     }),
   },
   'GET /api/traces': {
-    parameters: [
-      ...PAGING,
-      'text',
-      'attribute',
-      'service',
-      'edge',
-      'status',
-      'minDurationMs',
-      'maxDurationMs',
-      'sinceMs',
-      'untilMs',
-    ],
+    parameters: [...PAGING, 'text', 'attribute', 'service', 'edge', 'status', 'minDurationMs'],
     run: ({ storage }, given) =>
       traces.searchTraces(storage, {
         ...readPaging(given),
@@ -99,9 +88,6 @@ export const READ_ROUTES: Handlers<'GET'> = {
         edge: given.optionalText('edge'),
         status: given.oneOf('status', ['ok', 'error']),
         minDurationMs: given.number('minDurationMs'),
-        maxDurationMs: given.number('maxDurationMs'),
-        sinceMs: given.number('sinceMs'),
-        untilMs: given.number('untilMs'),
       }),
   },
   'GET /api/trace': {
@@ -230,7 +216,6 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     system: system.name,
     mode: faults === undefined ? 'attached' : 'dev',
     isReadOnly: isReadOnly(context),
-    canInjectFaults: faults !== undefined,
     services: system.services.map(({ name }) => name),
     unusedPages: listUnusedPages(system, snapshots),
     instances: fleet.instances.map((each) => each.describe()),

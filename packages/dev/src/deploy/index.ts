@@ -1,7 +1,6 @@
 /** Generates deployment files from the declarations of a system (ADR 0073). */
 export { generateCompose } from './compose.ts'
 export { generateDockerfile } from './dockerfile.ts'
-export type { GeneratedFiles } from './generated-files.ts'
 export { generateHttpRoutes, type HttpRouteOptions } from './gateway-api.ts'
 export { generateNginxRoutes } from './nginx.ts'
 export { generateKubernetes } from './kubernetes.ts'

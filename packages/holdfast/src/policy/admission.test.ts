@@ -67,7 +67,7 @@ function sum(counts: Record<Criticality, number>): number {
 function measure(load: Load): Measurement {
   const { workMs = 1, dependencyMs = () => 5, rejectMs = 0.05 } = load
   const queueing = new QueueSimulator(1)
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   const [arrived, inTime] = [zeroCounts(), zeroCounts()]
   const latencies: { atMs: number; durationMs: number }[] = []
   const inTimeBySecond: number[] = []
@@ -231,7 +231,7 @@ test('M4: twenty minutes at twice capacity do not increase the delay', () => {
 })
 
 test('M4: a slow service gets a target of twice its median latency, updated only while nothing is shed', () => {
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   const arrive = (nowMs: number, oldestWaitMs: number): boolean =>
     admission.tryAdmit({ level: 0, nowMs, oldestWaitMs }, () => 0.5)
   for (let request = 0; request < 40; request += 1) {
@@ -254,7 +254,7 @@ test('M4: a slow service gets a target of twice its median latency, updated only
  * Returns the admit ratio when work waits 60 ms and every tenth caller has a different deadline.
  */
 function admitRatioAfter(remainingMs: number, shortestMs: number): number {
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   for (let request = 0; request < 1_000; request += 1) {
     const caller = request % 10 === 0 ? shortestMs : remainingMs
     admission.tryAdmit(
@@ -274,7 +274,7 @@ test('M5: nothing is shed while the delay is small relative to the shortest call
 })
 
 test('a service that was shedding admits everything again after an idle second', () => {
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   for (let request = 0; request < 2_000; request += 1)
     admission.tryAdmit({ level: 0, nowMs: request, oldestWaitMs: 500 }, () => 0.5)
   assert.equal(admission.admitRatio(), 0.01)
@@ -290,7 +290,7 @@ test('a service that was shedding admits everything again after an idle second',
 })
 
 test('the first request after an idle hour is admitted', () => {
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   const arrive = (nowMs: number, oldestWaitMs: number): boolean =>
     admission.tryAdmit({ level: 0, nowMs, oldestWaitMs }, () => 0.99)
   for (let request = 0; request < 2_090; request += 1) {
@@ -307,7 +307,7 @@ test('the first request after an idle hour is admitted', () => {
 })
 
 test('the admit ratio recovers from its minimum within four seconds of light traffic without queueing', () => {
-  const admission = new AdmissionController({}, 0)
+  const admission = new AdmissionController(0)
   const arrive = (nowMs: number, oldestWaitMs: number): boolean =>
     admission.tryAdmit({ level: 0, nowMs, oldestWaitMs }, () => 0.5)
   for (let request = 0; request < 2_000; request += 1) arrive(request, 500)
@@ -325,7 +325,7 @@ test('M1 to M3: the admit ratio stays within bounds and higher levels are admitt
   })
   fc.assert(
     fc.property(fc.array(window, { maxLength: 20 }), (windows) => {
-      const admission = new AdmissionController({}, 0)
+      const admission = new AdmissionController(0)
       for (const [index, { levels, oldestWaitMs, finished }] of windows.entries()) {
         const decisions = levels.map((level) => ({
           level,

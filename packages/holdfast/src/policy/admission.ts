@@ -47,12 +47,6 @@ export const criticalities = ['sheddable', 'sheddable-plus', 'critical', 'critic
 /** How important it is that a request is served under overload. */
 export type Criticality = (typeof criticalities)[number]
 
-/** Options for `AdmissionController`. */
-export interface AdmissionOptions {
-  /** The minimum target delay, in ms. Slow services and long caller deadlines raise the target. */
-  readonly targetMsMin?: number
-}
-
 /** A request that is waiting for an admission decision. */
 export interface AdmissionRequest {
   /** The priority level, as returned by `priorityLevel`. */
@@ -110,12 +104,11 @@ export function priorityLevel(criticality: Criticality, user: number): number {
 
 /** Decides which requests one service instance admits. */
 export class AdmissionController {
-  readonly #targetMsMin: number
   readonly #serviceTimes = new LatencyHistogram()
   readonly #delays = new DelayWindow()
   readonly #arrivalsByLevel = new Float64Array(LEVELS)
   #arrivalsTotal = 0
-  #targetMs: number
+  #targetMs = TARGET_MS_MIN
   /** The last known median service time, or 0 before the first sample. */
   #serviceMs = 0
   #admitRatio = 1
@@ -132,9 +125,7 @@ export class AdmissionController {
   #finished = 0
   #isUnloaded = true
 
-  constructor({ targetMsMin = TARGET_MS_MIN }: AdmissionOptions, nowMs: number) {
-    this.#targetMsMin = targetMsMin
-    this.#targetMs = targetMsMin
+  constructor(nowMs: number) {
     this.#openedAtMs = nowMs
   }
 
@@ -229,7 +220,7 @@ export class AdmissionController {
     const deadlineAllowanceMs =
       this.#arrivals === 0 ? 0 : DEADLINE_DELAY_RATIO * this.#remainingMsMin
     const toleratedMs = Math.min(TARGET_MS_MAX, Math.max(2 * this.#serviceMs, deadlineAllowanceMs))
-    this.#targetMs = Math.max(this.#targetMsMin, toleratedMs)
+    this.#targetMs = Math.max(TARGET_MS_MIN, toleratedMs)
   }
 
   /** Finds the lowest level that must be admitted for recent arrivals to reach the admit ratio. */

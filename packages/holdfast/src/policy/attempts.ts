@@ -87,8 +87,6 @@ export type AttemptStep =
       readonly attempt: number
       /** The timeout of this attempt, which is also sent to the callee. */
       readonly timeoutMs: number
-      /** Prefer an endpoint that this call has not tried. */
-      readonly prefersOtherEndpoint: boolean
       /**
        * Call `onHedgeTimer` after this delay unless the attempt has ended. `undefined` means no
        * hedge.
@@ -308,8 +306,7 @@ export class AttemptScheduler {
     this.#sent += 1
     this.#inFlight += 1
     const timeoutMs = attemptTimeoutMs(this.#policy, this.#sent, this.#deadlineMs - nowMs)
-    const prefersOtherEndpoint = this.#sent > 1
-    return { step: 'send', attempt: this.#sent, timeoutMs, prefersOtherEndpoint, hedgeAfterMs }
+    return { step: 'send', attempt: this.#sent, timeoutMs, hedgeAfterMs }
   }
 
   #giveUp(reason: SettleReason): AttemptStep {

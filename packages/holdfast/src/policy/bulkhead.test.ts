@@ -90,8 +90,6 @@ test('H4: a call waits for at most a tenth of its remaining time', () => {
 
   assert.equal(bulkhead.tryQueue({ untilMs: 0 }, { nowMs: 0, remainingMs: 200 }), 20)
   assert.equal(bulkhead.tryQueue({ untilMs: 0 }, { nowMs: 0, remainingMs: 60_000 }), 50)
-  assert.equal(bulkhead.oldestWaitMs(7), 7)
-  assert.equal(bulkhead.oldestWaitMs(60), 0)
 })
 
 function servedFirst(nowMs: number): number {

@@ -134,13 +134,6 @@ export class Bulkhead<Waiter extends object> {
     return this.#inFlight
   }
 
-  /** Returns how long the oldest waiter has waited, in ms, or 0 if the queue is empty. */
-  oldestWaitMs(nowMs: number): number {
-    this.#dropExpired(nowMs)
-    const oldest = this.#queue[0]
-    return oldest === undefined ? 0 : nowMs - oldest.sinceMs
-  }
-
   #dropExpired(nowMs: number): void {
     if (this.#queue.some((entry) => entry.untilMs <= nowMs))
       this.#queue = this.#queue.filter((entry) => entry.untilMs > nowMs)

@@ -89,14 +89,11 @@ test('R3: exactly the remaining number of requests is accepted at the same insta
   )
 })
 
-test('the bucket is full after the reset time, regardless of rejections in between', () => {
+test('the bucket is full after its refill time, regardless of rejections in between', () => {
   const limit = new RateLimiter({ perSecond: 10, burst: 5 })
   for (let requests = 0; requests < 9; requests += 1) limit.take('a', 0)
 
-  const { resetMs } = limit.take('a', 0)
-
-  assert.equal(resetMs, 500)
-  assert.equal(limit.take('a', resetMs).remaining, 4)
+  assert.equal(limit.take('a', 500).remaining, 4)
 })
 
 test('R4: keys are independent and bounded, and the least recently used one is evicted', () => {

@@ -36,12 +36,10 @@ export interface RateLimitOptions {
  * Times are in ms.
  */
 export type RateLimitDecision =
-  | { readonly isAllowed: true; readonly remaining: number; readonly resetMs: number }
+  | { readonly isAllowed: true; readonly remaining: number }
   | {
       readonly isAllowed: false
       readonly remaining: 0
-      /** The time until the bucket is full again. */
-      readonly resetMs: number
       /** The time until one request would be accepted. */
       readonly retryAfterMs: number
     }
@@ -93,10 +91,9 @@ export class RateLimiter {
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs)
     const overMs = fullAtMs - nowMs - (this.#burst - 1) * this.#intervalMs
     this.#store(key, overMs > ROUNDING_MS ? fullAtMs : fullAtMs + this.#intervalMs, nowMs)
-    if (overMs > ROUNDING_MS)
-      return { isAllowed: false, remaining: 0, resetMs: fullAtMs - nowMs, retryAfterMs: overMs }
+    if (overMs > ROUNDING_MS) return { isAllowed: false, remaining: 0, retryAfterMs: overMs }
     const remaining = Math.floor((-overMs + ROUNDING_MS) / this.#intervalMs)
-    return { isAllowed: true, remaining, resetMs: fullAtMs + this.#intervalMs - nowMs }
+    return { isAllowed: true, remaining }
   }
 
   /** Counts one request even if it is over the limit. Later requests then wait longer, instead of R1. */

@@ -11,11 +11,7 @@ export {
   type Permits,
   createClient,
 } from './client/client.ts'
-export {
-  decodeExternalRequest,
-  type DecodedRequest,
-  matchExternalRoute,
-} from './client/external/decode-request.ts'
+export { decodeExternalRequest, matchExternalRoute } from './client/external/decode-request.ts'
 export { toCredentials } from './client/external/credentials.ts'
 export { oauthClientCredentials, type OAuthClientOptions } from './client/external/oauth.ts'
 export { withInternalOptions } from './client/internal-options.ts'

@@ -49,4 +49,4 @@ export {
 export { redactMessage, redactText, SECRET_NAME } from './redact.ts'
 export { createLogger, LOG_LEVELS, type LogSink } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'
-export { type ErrorSource, reportError } from './report-error.ts'
+export { reportError } from './report-error.ts'

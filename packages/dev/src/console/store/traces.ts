@@ -125,10 +125,7 @@ export function searchTraces(storage: Storage, query: Optional<TraceQuery>): Pag
   }
   const traces = new Filter()
     .and('(start_at, trace_id) < (?, ?)', ...parseCursor(query.cursor))
-    .and('start_at >= ?', query.sinceMs)
-    .and('start_at <= ?', query.untilMs)
     .and('end_at - start_at >= ?', query.minDurationMs)
-    .and('end_at - start_at <= ?', query.maxDurationMs)
     .and('(error_count > 0) = ?', status && Number(status === 'error'))
   if (!spans.isEmpty)
     traces.and(`trace_id in (select trace_id from span where ${spans.sql})`, ...spans.values)

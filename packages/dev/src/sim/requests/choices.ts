@@ -20,10 +20,4 @@ export class Choices extends RandomStream {
   pick<Item>(items: readonly Item[]): Item | undefined {
     return items[this.integer(items.length)]
   }
-
-  /** Picks an item with a probability that is proportional to its weight. */
-  pickWeighted<Item>(items: readonly Item[], weigh: (item: Item) => number): Item | undefined {
-    let remaining = this.float() * items.reduce((sum, item) => sum + weigh(item), 0)
-    return items.find((item) => (remaining -= weigh(item)) < 0)
-  }
 }

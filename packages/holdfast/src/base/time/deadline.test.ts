@@ -30,10 +30,10 @@ test('a deadline counts down on the monotonic clock and stops at zero', () => {
 test('D1: a derived deadline is never later than its parent', () => {
   const ms = fc.integer({ min: 0, max: 100_000 })
   fc.assert(
-    fc.property(ms, ms, ms, (outer, own, margin) => {
+    fc.property(ms, ms, (outer, own) => {
       const clock = clockAt(7)
       const parent = Deadline.in(clock, outer)
-      assert.ok(parent.within(own, margin).remainingMs() <= parent.remainingMs())
+      assert.ok(parent.within(own).remainingMs() <= parent.remainingMs())
     }),
   )
 })

@@ -43,8 +43,8 @@ export class Deadline {
     return this.remainingMs() <= 0
   }
 
-  /** Returns a deadline `ms` from now, but no later than `marginMs` before this one. */
-  within(ms: number, marginMs = 0): Deadline {
-    return new Deadline(this.#clock, Math.min(this.atMs - marginMs, this.#clock.monotonicMs() + ms))
+  /** Returns a deadline `ms` from now, but no later than this one. */
+  within(ms: number): Deadline {
+    return new Deadline(this.#clock, Math.min(this.atMs, this.#clock.monotonicMs() + ms))
   }
 }

@@ -17,7 +17,6 @@ export {
   encodePrincipal,
   ownerOf,
   parsePrincipal,
-  type ParsedPrincipal,
   receivePrincipal,
 } from './principal.ts'
 export { redactError } from './redact-error.ts'

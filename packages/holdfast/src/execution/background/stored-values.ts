@@ -11,7 +11,6 @@ import {
   type Upcasters,
 } from '../../model/index.ts'
 import {
-  jsonOf,
   type Serialized,
   serialize,
   unstorable,
@@ -36,10 +35,6 @@ export class StoredValues {
 
   readonly invalidValue = (detail: string, cause?: unknown): HoldfastError =>
     new HoldfastError(this.#code, { detail, cause })
-
-  /** Validates a value and returns it as JSON that PostgreSQL can store. */
-  readonly toStoredJson = async (schema: Schema, value: unknown, what: string): Promise<unknown> =>
-    jsonOf(await this.serializeBounded(schema, value, what))
 
   readonly serializeBounded = async (
     schema: Schema,

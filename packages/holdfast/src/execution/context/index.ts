@@ -10,7 +10,6 @@ export type {
   Access,
   DeliveredEvent,
   Delivery,
-  PrepareScope,
   WriteScope,
   WriteScopePart,
 } from './handler-hooks.ts'

@@ -61,7 +61,6 @@ export {
   skipIdSql,
   takeAlong,
   WAITING_TABLE,
-  type WaitingEvent,
   withLockedRows,
 } from './waiting.ts'
 export { writeEvents, prepareOutboxWrite, buildSizeHeader, createEventId } from './writer.ts'

@@ -114,7 +114,7 @@ export class LoadMonitor {
 
   constructor(world: World) {
     this.#world = world
-    this.admission = new AdmissionController({}, world.clock.monotonicMs())
+    this.admission = new AdmissionController(world.clock.monotonicMs())
     this.scheduler = new HandlerScheduler(world)
   }
 

@@ -4,15 +4,7 @@
 export { decodeEvent, EVENT_COLUMNS, type EventRow, type StoredEvent } from './stored-event.ts'
 export { bindStreamReader, bindStreamWriter, NO_STREAMS } from './access.ts'
 export { Writer as StreamTransactionWriter } from './writer.ts'
-export {
-  listStreams,
-  showEvents,
-  showState,
-  type StreamAddress,
-  type StreamEvents,
-  type StreamStateView,
-  type StreamSummary,
-} from './operations.ts'
+export { listStreams, showEvents, showState } from './operations.ts'
 export { parsePosition, streamIdOf } from './position.ts'
 export { placeStream } from './placement.ts'
 export { reportSavepoints } from './savepoints.ts'

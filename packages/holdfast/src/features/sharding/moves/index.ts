@@ -3,18 +3,7 @@
  *
  * Start with `steps.ts`. `ownership-transfer.ts` has the cut-over, and `participant.ts` its fence.
  */
-export type {
-  CopyMethod,
-  Move,
-  MoveCheck,
-  Mover,
-  MoveRequest,
-  MoverOptions,
-  MoverShard,
-  MoveStatus,
-  MoveStep,
-  RunMoveOptions,
-} from './move.ts'
+export type { Move, MoveCheck, Mover, MoveRequest, MoverOptions, MoverShard } from './move.ts'
 export { listMoves } from './move-store.ts'
 export { createMover } from './mover.ts'
 export {

@@ -1,7 +1,7 @@
 /**
  * Sharding: buckets, their owners, the directory and the router (docs/build/sharding.md).
  */
-export { type BucketScheme, bucketOf, bucketSql } from './bucket.ts'
+export { bucketOf, bucketSql } from './bucket.ts'
 export { formatBuckets, parseBuckets } from './bucket-ranges.ts'
 export {
   type BucketTable,
@@ -21,13 +21,7 @@ export {
   type Route,
   writeOwnership,
 } from './ownership.ts'
-export {
-  checkShards,
-  joinShards,
-  type ShardDatabase,
-  type ShardSetup,
-  verifyUnsharded,
-} from './membership.ts'
+export { checkShards, joinShards, type ShardDatabase, verifyUnsharded } from './membership.ts'
 export { addBindings, deleteHeldBindings, readHeldBindings } from './key-bindings.ts'
 export { ShardSet } from './router.ts'
 export { isSeedRow } from './seed-rows.ts'
