@@ -78,7 +78,7 @@ test('every format shows clients', () => {
     /"clients":\[\{"name":"support","calls":\[\{"target":"payments"/,
   )
   assert.deepEqual(labels(buildDiagram(map)), ['refund'])
-  assert.deepEqual(labels(groupByTeam(buildDiagram(map), map, undefined)), ['refund'])
+  assert.deepEqual(labels(groupByTeam(buildDiagram(map), map)), ['refund'])
 })
 
 test('the diff lists new and removed permissions', () => {

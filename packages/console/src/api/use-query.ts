@@ -41,7 +41,7 @@ export function useQuery<Name extends RouteName & `GET ${string}`>(
 
   useEffect(() => {
     let isActive = true
-    let timer: number | undefined
+    let timer: ReturnType<typeof setTimeout> | undefined
     async function load(): Promise<void> {
       const result = await request(name, parameters)
       if (!isActive) return

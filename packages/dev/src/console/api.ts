@@ -1,6 +1,6 @@
 /**
- * The JSON API between the console server and its pages. This module has only types and no imports,
- * so that browser code can import it.
+ * The JSON API between the console server and its pages. This module has only types, so that
+ * browser code can import it. What the server passes on from an instance keeps the runtime's type.
  *
  * - The server prints `http://127.0.0.1:<port>/#token=<token>`. A page takes the token from the
  *   fragment and sends `Authorization: Bearer <token>` with every `/api/` request.
@@ -12,6 +12,15 @@
  * - Fields that end in `AtMs`, and `sinceMs` and `untilMs`, are milliseconds since the Unix epoch.
  * - Every string can contain hostile text.
  */
+import type { OperationResults as Results, ServiceSnapshot, TimelineStep } from 'holdfast/internal'
+
+/** A part of the state that an instance measures in its database, with the name of its service. */
+type Measured<Part extends 'jobs' | 'streams' | 'projections' | 'followers' | 'reconciliations'> =
+  NonNullable<NonNullable<ServiceSnapshot['database']>[Part]>[number] & InService
+
+interface InService {
+  readonly service: string
+}
 
 /** The parameters and the response of each route. */
 export interface Routes {
@@ -135,13 +144,7 @@ export interface Gathered {
 }
 
 /** The streams of one declaration. From 10,000 streams on, the counts are lower bounds. */
-export interface StreamKind {
-  readonly service: string
-  readonly stream: string
-  readonly streams: number
-  readonly events: number
-  readonly longest: number
-}
+export type StreamKind = Measured<'streams'>
 
 /** Identifies one stream. `tenant` is absent or empty for a stream without a tenant. */
 export interface StreamRef {
@@ -152,50 +155,16 @@ export interface StreamRef {
 }
 
 /** One stream in a list. */
-export interface StreamEntry {
-  readonly tenant: string
-  readonly id: string
-  readonly version: number
-  readonly snapshotVersion: number | null
-  readonly erasedAtMs: number | null
-}
+export type StreamEntry = Results['streams.list'][number] & { readonly erasedAtMs: number | null }
 
-/** An event as it is stored, without upcasting. */
-export interface StreamEvent {
-  readonly version: number
-  readonly id: string
-  readonly type: string
-  readonly payloadVersion: number
-  /** It is `null` with a read-only admin token. */
-  readonly payload: unknown
-  readonly recordedAtMs: number
-}
+/** An event as it is stored, without upcasting. Its payload is `null` with a read-only admin token. */
+export type StreamEvent = Results['streams.events']['events'][number]
 
 /** One version of a projection. */
-export interface ProjectionVersion {
-  readonly service: string
-  readonly name: string
-  readonly version: number
-  readonly mode: 'async' | 'inline'
-  readonly status: 'new' | 'clearing' | 'building' | 'live' | 'failing' | 'undeclared'
-  readonly isServing: boolean
-  /** From 0 to 1. */
-  readonly progress: number
-  /** From 10,000 on, this is a lower bound. */
-  readonly pending: number
-  readonly lagMs: number
-  readonly attempts: number
-  readonly lastError: string | null
-}
+export type ProjectionVersion = Measured<'projections'>
 
 /** A read model of another service's stream. */
-export interface Follower {
-  readonly service: string
-  readonly follower: string
-  readonly isComplete: boolean
-  readonly eventsRead: number
-  readonly lastError: string | null
-}
+export type Follower = Measured<'followers'>
 
 /** A read replica, as the instance with the worst view of it reports it. */
 export interface Replica {
@@ -208,27 +177,10 @@ export interface Replica {
 }
 
 /** The latest result of a reconciliation. */
-export interface Reconciliation {
-  readonly service: string
-  readonly name: string
-  readonly outcome: 'completed' | 'stopped' | 'failed' | null
-  readonly detail: string | null
-  readonly finishedAtMs: number | null
-  readonly records: number
-  /** The differences that may be work in flight. */
-  readonly suspected: number
-  readonly repaired: number
-  readonly unrepaired: number
-  readonly isRequested: boolean
-}
+export type Reconciliation = Measured<'reconciliations'> & { readonly finishedAtMs: number | null }
 
 /** A record on which the two sides of a reconciliation disagree. */
-export interface Difference {
-  readonly key: string
-  readonly expected: readonly string[]
-  readonly actual: readonly string[]
-  readonly state: string
-  readonly detail: string | null
+export type Difference = Results['reconciliations.differences'][number] & {
   readonly foundAtMs: number | null
 }
 
@@ -575,13 +527,7 @@ export interface WorkflowRef {
 }
 
 /** `unmatched` means that events have arrived for a run that has not started. */
-export type WorkflowStatus =
-  | 'running'
-  | 'compensating'
-  | 'completed'
-  | 'compensated'
-  | 'abandoned'
-  | 'unmatched'
+export type WorkflowStatus = WorkflowSummary['status']
 
 /** Runs are listed by start time, newest first. */
 export interface WorkflowQuery extends Paging {
@@ -592,16 +538,11 @@ export interface WorkflowQuery extends Paging {
 }
 
 /** One line of a list of runs. */
-export interface WorkflowSummary extends WorkflowRef {
-  readonly status: WorkflowStatus
-  /** The steps in progress. */
-  readonly steps: readonly string[]
-  /** The last error of a step in progress, or why the run is parked or was compensated. */
-  readonly error: string | null
-  readonly stuckReason: string | null
-  readonly startedAtMs: number
-  readonly wakeAtMs: number | null
-}
+export type WorkflowSummary = WorkflowRef &
+  Pick<
+    Results['workflows.list'][number],
+    'status' | 'steps' | 'error' | 'stuckReason' | 'startedAtMs' | 'wakeAtMs'
+  >
 
 /** A run with its timeline and its audit entries. */
 export interface WorkflowDetails extends WorkflowSummary {
@@ -622,25 +563,7 @@ export interface WorkflowDetails extends WorkflowSummary {
 }
 
 /** A step that has begun, or its compensation. */
-export interface WorkflowStep {
-  readonly name: string
-  readonly isCompensation: boolean
-  readonly isPivot: boolean
-  /** The operation or the child, or else the kind of the step. */
-  readonly action: string
-  /** Such as `running`, `done` or `compensated`. */
-  readonly status: string
-  /** Of a compensation, only the end is recorded. */
-  readonly startedAtMs?: number | undefined
-  readonly endedAtMs?: number | undefined
-  /** When a sleep ends or a wait times out. */
-  readonly dueAtMs?: number | undefined
-  /** The failed or delayed attempts. Without `retryAtMs`, the step waits for an operator. */
-  readonly setback?:
-    | { readonly failures: number; readonly error: string; readonly retryAtMs?: number | undefined }
-    | undefined
-  readonly note?: string | undefined
-}
+export type WorkflowStep = TimelineStep
 
 // Dead letters
 
@@ -678,62 +601,29 @@ export interface DeadLetterPreview {
   readonly letters: DeadLetter[]
 }
 
-/** An event whose delivery is no longer retried. */
-export interface DeadLetter {
-  readonly id: string
-  readonly event: string
-  readonly key: string
-  readonly attempts: number
-  readonly lastError: string
+/** An event whose delivery is no longer retried. Its payload is `null` with a read-only admin token. */
+export interface DeadLetter extends Omit<
+  Results['deadLetters.preview']['letters'][number],
+  'traceparent'
+> {
   /** What the subscriber logged, if that line is stored. */
   readonly rootCause: string | null
-  readonly ageMs: number
-  /** `null` if the admin token may not read payloads. */
-  readonly payload: unknown
   readonly traceId: string | null
-  /** The later events with the same key that wait behind it. */
-  readonly blockedCount: number
 }
 
 // Shards
 
 /** A sharded service, with the load of the last minute on all instances. */
-export interface ShardedService {
-  readonly service: string
-  readonly shards: readonly Shard[]
-  /** By bucket number. */
-  readonly buckets: readonly { readonly shard: string; readonly operationsPerSecond: number }[]
-  readonly hotKeys: readonly HotKey[]
-  readonly findings: readonly {
-    kind: string
-    shard: string
-    bucket: number | null
-    message: string
-  }[]
+export interface ShardedService extends Omit<Results['shards.status'], 'moves'> {
   /** The unfinished moves, and then the most recent ones. */
   readonly moves: readonly ShardMove[]
 }
 
 /** One database of a sharded service. */
-export interface Shard {
-  readonly name: string
-  readonly buckets: number
-  readonly operationsPerSecond: number
-  readonly meanMs: number | null
-  /** Its fraction of the service's operations. */
-  readonly share: number
-  /** The isolated bucket for which it is reserved. */
-  readonly reservedFor: number | null
-}
+export type Shard = ShardedService['shards'][number]
 
 /** One of the most frequent shard keys. With a read-only admin token, `key` is `[redacted]`. */
-export interface HotKey {
-  readonly key: string
-  readonly bucket: number
-  readonly shard: string
-  readonly operationsPerSecond: number
-  readonly share: number
-}
+export type HotKey = ShardedService['hotKeys'][number]
 
 /** A move of buckets from one shard to another. */
 export interface ShardMove {
@@ -758,17 +648,7 @@ export interface ShardMove {
 // Jobs
 
 /** The jobs with one name. From 1,000 on, a count is a lower bound. */
-export interface JobQueue extends Readonly<
-  Record<'scheduled' | 'ready' | 'running' | 'blocked' | 'parked' | 'failed' | 'stuck', number>
-> {
-  readonly service: string
-  readonly job: string
-  readonly isDeclared: boolean
-  /** The latest error among the stuck jobs. */
-  readonly lastError: string | null
-  /** How long the oldest job that is due has waited. */
-  readonly ageMs: number
-}
+export type JobQueue = Measured<'jobs'>
 
 /** Selects jobs in one queue. */
 export interface JobSelection {
@@ -782,32 +662,7 @@ export interface JobSelection {
 }
 
 /** A job, without its payloads. */
-export interface JobSummary {
-  readonly service: string
-  readonly name: string
-  readonly id: string
-  readonly account: string
-  readonly key: string
-  readonly status: string
-  readonly isCanceled: boolean
-  readonly isBreakerOpen: boolean
-  readonly stuckSinceMs: number | null
-  readonly failures: number
-  readonly progress: {
-    readonly done: number
-    readonly total?: number | undefined
-    readonly message?: string | undefined
-  } | null
-  readonly error: string | null
-  /** The run that started it. Its name is `workflow:NAME`. */
-  readonly parent: { readonly name: string; readonly runId: string } | null
-  /** The trace that enqueued it. */
-  readonly traceId: string | null
-  readonly enqueuedAtMs: number
-  readonly dueAtMs: number | null
-  readonly canRetry: boolean
-  readonly canCancel: boolean
-}
+export type JobSummary = Results['jobs.list'][number] & InService
 
 // Leaders, schedules, SLOs and unknown outcomes
 
@@ -828,16 +683,10 @@ export interface Leader {
 }
 
 /** A schedule and its progress. */
-export interface Schedule {
-  readonly service: string
-  readonly name: string
-  readonly status: 'new' | 'waiting' | 'running' | 'paused' | 'failing' | 'overdue' | 'undeclared'
-  readonly cron: string
-  readonly timeZone: string
+export interface Schedule extends Omit<Results['schedules.list'][number], 'slot' | 'lastSlot'> {
   readonly nextAtMs: number | null
   /** The most recent slot that was enqueued. */
   readonly lastAtMs: number | null
-  readonly lastError: string | null
 }
 
 /** A service level objective and its error budget. */

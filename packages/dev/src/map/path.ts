@@ -125,7 +125,8 @@ function findBackgroundCallees({ calls, clients }: Graph): ReadonlyMap<string, n
   )
 }
 
-function calleeName({ target, operation }: Pick<CallEdge, 'target' | 'operation'>): string {
+/** Returns the name of the operation that an edge calls, such as `payments.charge`. */
+export function calleeName({ target, operation }: Pick<CallEdge, 'target' | 'operation'>): string {
   return `${target}.${operation}`
 }
 

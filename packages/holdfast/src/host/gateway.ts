@@ -20,6 +20,7 @@ import {
 import { type HttpRoute, type Service, type System, withBasePath } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../base/world/index.ts'
 import type { ServiceHost } from './host.ts'
+import { json } from './health.ts'
 
 /** Receives the method and the path, without the query, of a request that matches no route. */
 export type UnknownRouteListener = (method: string, path: string) => void
@@ -154,12 +155,4 @@ function notFoundResponse(
     fix: describeRoutes(routes),
   }
   return { ...json(404, problem), headers: { 'content-type': 'application/problem+json' } }
-}
-
-function json(status: number, value: unknown): WireResponse {
-  return {
-    status,
-    headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
-    body: new TextEncoder().encode(JSON.stringify(value)),
-  }
 }

@@ -205,7 +205,8 @@ function notReadyResponse(phase: Phase): WireResponse {
   }
 }
 
-function json(status: number, value: unknown): WireResponse {
+/** Creates a JSON response that must not be cached. */
+export function json(status: number, value: unknown): WireResponse {
   return {
     status,
     headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },

@@ -13,6 +13,7 @@ import {
 } from '../model/index.ts'
 import { serverStages } from './server/server-pipeline.ts'
 import { clientStages } from './client/client-pipeline.ts'
+import { readPath } from './client/classify-http-error.ts'
 
 /**
  * One setting of a policy. `from` is its source, where `fixed` means that it cannot be configured.
@@ -109,11 +110,5 @@ function numbersAt(path: string, value: unknown): readonly PolicyValue[] {
 }
 
 function valueAt(value: unknown, path: string): unknown {
-  return path
-    .split('.')
-    .reduce<unknown>(
-      (inner, name) =>
-        typeof inner === 'object' && inner !== null ? Reflect.get(inner, name) : undefined,
-      value,
-    )
+  return readPath(value, ...path.split('.'))
 }

@@ -12,7 +12,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type LogRecord, toEventRecord } from '../../../../holdfast/src/telemetry/index.ts'
-import { observeLogs } from '../map/observed.ts'
 import { openLogFiles } from './log-files.ts'
 
 test('writes each event immediately, even if its error is not JSON; J2: an unwritable log does not throw', () => {
@@ -58,7 +57,7 @@ test('J1: a log filled by earlier runs is rotated after the first write', () => 
   }
 })
 
-test("durations are rounded, and the map reads events but not a handler's fields", async (t) => {
+test("durations are rounded, and a handler's fields cannot pose as an event", (t) => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   t.after(() => rmSync(home, { recursive: true }))
   const call = {
@@ -78,9 +77,13 @@ test("durations are rounded, and the map reads events but not a handler's fields
   logs.write({ timeMs: 0, level: 'info', message: 'held', service: 'orders', fields })
   logs.close()
 
-  const { calls } = await observeLogs([join(logs.folder, 'orders.jsonl')])
+  const [event, logged]: Partial<Line>[] = readFileSync(join(logs.folder, 'orders.jsonl'), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
 
-  assert.partialDeepStrictEqual(calls.get(call.edge), { count: 1, worstMs: 487.167 })
+  assert.partialDeepStrictEqual(event, { event_type: call.type, durationMs: 487.167 })
+  assert.equal(logged?.event_type, undefined)
 })
 
 interface Line {

@@ -16,7 +16,7 @@ import { at } from '../lookup.ts'
 import type { CallGraph } from '../analysis/call-graph.ts'
 import type { Finding } from './finding.ts'
 import { type CallEdge, type HandlerNode, mergeEdgesByName } from '../graph.ts'
-import type { Path } from '../path.ts'
+import { type Path, calleeName } from '../path.ts'
 import type { CallMetrics, SystemMetrics } from '../metrics.ts'
 
 /** The call depths at which a path gets a warning and an error. */
@@ -137,10 +137,6 @@ function lintRetryAmplification(
       fix: 'Retry in one layer only, preferably the one closest to the failure, and set `maxAttempts: 1` on the others.',
     },
   ]
-}
-
-function calleeName({ target, operation }: CallEdge): string {
-  return `${target}.${operation}`
 }
 
 function serviceOf(handler: string): string {

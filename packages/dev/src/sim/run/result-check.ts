@@ -6,7 +6,7 @@
  * together, because the faults of a single seed may defeat every request.
  */
 import type { Violation } from '../checks/violation.ts'
-import type { SimulateOptions } from './options.ts'
+import type { RunOptions } from './options.ts'
 import type { Exercised, SimulationResult } from './results.ts'
 
 /**
@@ -20,7 +20,7 @@ const BUSINESS_ERRORS: ReadonlySet<string> = new Set(['402', '409', '410', '412'
  */
 export function withResultCheck(
   result: SimulationResult,
-  options: Omit<SimulateOptions, 'workload'>,
+  options: Omit<RunOptions, 'workload'>,
   seed: number,
 ): SimulationResult {
   const { onlyFaults, onlyClients, operationsMax, untilMs, plan, sequence, allow = {} } = options

@@ -189,7 +189,7 @@ function createVerifier(
   }
   const verifyToken = usesSecret
     ? openSecrets([read('secret', options.secret)].flat(), algorithms)
-    : verifyWith(openKeySet(read('jwks', options.jwks), options, host))
+    : verifyWith(openKeySet(read('jwks', options.jwks), host))
   const { toPrincipal = ({ sub }) => ({ id: sub }) } = options
   return {
     expiresAtMs,
@@ -242,7 +242,7 @@ function explain(error: unknown): Unverified {
   return new Unverified('invalid', 'the token is not signed with a key of the issuer')
 }
 
-function openKeySet(jwks: string, options: JwtOptions, host: AuthenticatorHost): JWTVerifyGetKey {
+function openKeySet(jwks: string, host: AuthenticatorHost): JWTVerifyGetKey {
   const url = URL.parse(jwks)
   if (url === null) {
     try {

@@ -3,5 +3,6 @@
  */
 export { exponentialBackoffMs } from './exponential-backoff.ts'
 export { pause } from './pause.ts'
+export { unlessAborted } from './unless-aborted.ts'
 export { Wakeup } from './wakeup.ts'
 export { withTimeout } from './with-timeout.ts'

@@ -108,3 +108,13 @@ export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
   }
   return isHoldfastError(error) ? error : undefined
 }
+
+/** True for a code in the catalog. */
+export function isCode(value: unknown): value is Code {
+  return typeof value === 'string' && Object.hasOwn(catalog, value)
+}
+
+/** Creates an HF_USAGE error. */
+export function usageError(detail: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', { detail })
+}

@@ -9,7 +9,9 @@ export {
   type HoldfastErrorOptions,
   HoldfastError,
   findHoldfastError,
+  isCode,
   isHoldfastError,
+  usageError,
   type RetryHint,
 } from './error.ts'
 export { escapeLines, escapeText } from './escape.ts'

@@ -1,7 +1,7 @@
 /**
  * Runs operator actions through the admin API of a running instance.
  */
-import { catalog, type Code, HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isCode } from '../../base/errors/index.ts'
 import type { OperationResults } from '../../features/index.ts'
 import { nodeTimers, withDeadline } from '../../base/world/index.ts'
 import type { AdminAddress } from './dev-admin-file.ts'
@@ -54,8 +54,4 @@ async function readResult(origin: string, response: Response): Promise<unknown> 
   throw new HoldfastError('HF_ADMIN_FAILED', {
     detail: `${origin} responded with status ${response.status}. ${reason}`,
   })
-}
-
-function isCode(value: unknown): value is Code {
-  return typeof value === 'string' && Object.hasOwn(catalog, value)
 }

@@ -1,7 +1,7 @@
 /**
  * The `holdfast workflows` commands, which inspect and control runs.
  */
-import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { escapeText, isHoldfastError, usageError } from '../../base/errors/index.ts'
 import { qualifyId } from '../../execution/auth/index.ts'
 import type { OperationResults } from '../../features/index.ts'
 import type { Service, System } from '../../model/index.ts'
@@ -70,7 +70,7 @@ async function findPosition(
   workflow: { readonly service: Service; readonly name: string } | undefined,
   id: string,
 ): Promise<object> {
-  if (workflow === undefined) throw usage('--after needs --name')
+  if (workflow === undefined) throw usageError('--after needs --name')
   const { service, name } = workflow
   const { startedAtMs } = await runOnService(system, service, 'workflows.show', { name, id })
   return { beforeMs: startedAtMs, beforeName: name, beforeId: id }
@@ -102,7 +102,7 @@ export async function runRetry(
   const { assume, result, step } = options
   const { id, folder } = readSelection('run', operands, options, NEED_ALL)
   if (id === undefined && (assume ?? result ?? step) !== undefined)
-    throw usage('--assume, --result and --step need the ID of one run')
+    throw usageError('--assume, --result and --step need the ID of one run')
   if (id === undefined) return changeAll('retry', given, folder, options)
   const parameters = { assume, result, step, ...authorOf(options) }
   const [run, steps] = await runOnOne('workflows.retry', { given, id, folder }, options, parameters)
@@ -157,7 +157,7 @@ async function changeAll(
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
   const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
   const runs = await runOnService(system, service, 'workflows.list', filter)
-  if (runs.length > COUNT_MAX) throw usage(`over ${COUNT_MAX} runs match. Narrow the filter`)
+  if (runs.length > COUNT_MAX) throw usageError(`over ${COUNT_MAX} runs match. Narrow the filter`)
   const workflow = { service: service.name, name }
   const results: { id: string; outcome: string }[] = []
   await withOperations(system, service, async (run) => {
@@ -235,8 +235,4 @@ async function runOnOne<Name extends keyof OperationResults>(
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
   const result = await runOnService(system, service, operation, { name, id, ...parameters })
   return [{ service: service.name, name, id }, result]
-}
-
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', { detail })
 }

@@ -1,7 +1,7 @@
 /**
  * The consumer's answer for each event of a batch that it has not completed (`docs/reference/wire-protocol.md`).
  */
-import { catalog, type Code, escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { escapeText, HoldfastError, isCode } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { parseJson } from '../../model/serialization/index.ts'
 
@@ -71,8 +71,4 @@ export function readResults(
     results.set(id, { kind: result, error })
   }
   return results
-}
-
-function isCode(text: unknown): text is Code {
-  return typeof text === 'string' && Object.hasOwn(catalog, text)
 }

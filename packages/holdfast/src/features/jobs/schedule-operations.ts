@@ -1,7 +1,7 @@
 /**
  * The operator actions on schedules. Times are in ISO 8601.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { usageError } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import { auditStatement } from '../../db/index.ts'
 import {
@@ -106,7 +106,7 @@ async function listSchedules(call: OperationCall): Promise<ScheduleResults['jobS
   const from =
     after === undefined ? [tenant ?? '', ''] : Buffer.from(after, 'hex').toString().split('\0')
   if (from.length !== 2)
-    throw usage("'after' must be the cursor that the previous page has returned")
+    throw usageError("'after' must be the cursor that the previous page has returned")
   const params = [parameters.text('name'), ...from, tenant ?? null]
   const pages = await onEachDatabase(call, (each) =>
     each.query<StoredSchedule>(SELECT_PAGE, params),
@@ -165,7 +165,7 @@ async function enqueue(
   const [tenant = '', id] = [parameters.optionalText('tenant'), parameters.optionalText('id')]
   const job = service.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
   if (job === undefined)
-    throw usage(
+    throw usageError(
       `the service '${service.name}' declares no ${id ? 'job' : 'schedule'} with this name`,
     )
   const item = tenant ? `${tenant}/${id}` : id
@@ -181,11 +181,8 @@ async function enqueue(
     })
     if (enqueued !== undefined) return enqueued
   }
-  if (item === undefined) throw usage(`no instance has started with the schedule '${name}' yet`)
+  if (item === undefined)
+    throw usageError(`no instance has started with the schedule '${name}' yet`)
   const orMoving = databases.length > 1 ? ', or its bucket is being cut over' : ''
-  throw usage(`the job has no schedule with this ID and tenant${orMoving}`)
-}
-
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', { detail })
+  throw usageError(`the job has no schedule with this ID and tenant${orMoving}`)
 }

@@ -1,7 +1,7 @@
 /**
  * The operator actions on workflows. A read-only token receives no inputs, results, payloads or keys.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { assert, usageError } from '../../base/errors/index.ts'
 import { type Database, DatabaseView, isOwnedSql } from '../../db/index.ts'
 import {
   type AdminOperations,
@@ -129,8 +129,8 @@ function readAssumption(call: OperationCall): Assumption | undefined {
   const outcome = parameters.oneOf('assume', ['succeeded', 'failed'])
   const [json, step] = [parameters.optionalText('result'), parameters.optionalText('step')]
   if (outcome !== 'succeeded' && json !== undefined)
-    throw usage('--result needs --assume succeeded')
-  if (outcome === undefined && step !== undefined) throw usage('--step needs --assume')
+    throw usageError('--result needs --assume succeeded')
+  if (outcome === undefined && step !== undefined) throw usageError('--step needs --assume')
   if (outcome === undefined) return undefined
   assertReason(call, '--assume needs --reason, which says how you established the outcome')
   try {
@@ -140,7 +140,7 @@ function readAssumption(call: OperationCall): Assumption | undefined {
       result: json === undefined ? undefined : encodeResult(JSON.parse(json), '--result'),
     }
   } catch {
-    throw usage('--result must be JSON of at most 1 MiB')
+    throw usageError('--result must be JSON of at most 1 MiB')
   }
 }
 
@@ -187,9 +187,5 @@ function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
 }
 
 function assertReason({ operator }: OperationCall, problem: string): void {
-  if ((operator.reason ?? '').trim() === '') throw usage(problem)
-}
-
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', { detail })
+  if ((operator.reason ?? '').trim() === '') throw usageError(problem)
 }

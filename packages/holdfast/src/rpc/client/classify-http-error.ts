@@ -52,7 +52,8 @@ function isConnectError(error: unknown): boolean {
   return CONNECT_ERROR_CODES.has(read('code')) && !wasConnected
 }
 
-function readPath(value: unknown, ...path: readonly string[]): unknown {
+/** Returns the value at a path of nested properties, or `undefined` if there is none. */
+export function readPath(value: unknown, ...path: readonly string[]): unknown {
   return path.reduce<unknown>(
     (inner, name) =>
       typeof inner === 'object' && inner !== null ? Reflect.get(inner, name) : undefined,

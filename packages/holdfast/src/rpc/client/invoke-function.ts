@@ -30,6 +30,7 @@ import {
 } from './types.ts'
 import { failureForErrorClass, type ErrorClassification } from '../protocol/status.ts'
 import { validate } from '../../model/serialization/index.ts'
+import { unlessAborted } from '../../base/async/index.ts'
 
 /** The untyped form of `AttemptContext`, the second argument of a wrapped function. */
 export interface FunctionContext {
@@ -142,18 +143,6 @@ async function invoke(
   if (refusals.size > 0 && !refusals.has(result))
     throw new TypeError('the function called `refuse` but did not return the result')
   return result
-}
-
-async function unlessAborted(signal: AbortSignal, invocation: Promise<unknown>): Promise<unknown> {
-  const { promise, reject } = Promise.withResolvers<never>()
-  const onAbort = (): void => reject(signal.reason)
-  if (signal.aborted) onAbort()
-  signal.addEventListener('abort', onAbort, { once: true })
-  try {
-    return await Promise.race([promise, invocation])
-  } finally {
-    signal.removeEventListener('abort', onAbort)
-  }
 }
 
 async function parseReturnedRefusal(

@@ -16,6 +16,7 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import { EndpointCache } from '../../policy/index.ts'
 import { withDeadline, type World } from '../../base/world/index.ts'
+import { unlessAborted } from '../../base/async/index.ts'
 
 /** Holds the result of a lookup. */
 export interface LookupResult {
@@ -118,7 +119,7 @@ export class ServiceDiscovery {
     const timeout = withDeadline(timers, LOOKUP_MS_MAX, timeoutError, this.#shutdown.signal)
     target.cache.beginLookup(clock.monotonicMs())
     try {
-      const { origins, ttlMs } = await raceWithSignal(timeout.signal, target.lookup(timeout.signal))
+      const { origins, ttlMs } = await unlessAborted(timeout.signal, target.lookup(timeout.signal))
       const result = { addresses: origins, ...(ttlMs === undefined ? {} : { ttlMs }) }
       target.cache.recordResult(result, clock.monotonicMs(), nextRandom)
     } catch {
@@ -127,19 +128,5 @@ export class ServiceDiscovery {
       timeout.release()
       this.#schedule(target)
     }
-  }
-}
-
-/**
- * Settles like `work`, or rejects as soon as the signal aborts. Some lookups cannot be canceled.
- */
-async function raceWithSignal<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
-  const { promise, reject } = Promise.withResolvers<never>()
-  const onAbort = (): void => reject(signal.reason)
-  signal.addEventListener('abort', onAbort, { once: true })
-  try {
-    return await Promise.race([work, promise])
-  } finally {
-    signal.removeEventListener('abort', onAbort)
   }
 }

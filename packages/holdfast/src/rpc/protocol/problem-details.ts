@@ -20,6 +20,7 @@ import {
   type Effect,
   escapeText,
   HoldfastError,
+  isCode,
 } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { parseJson } from '../../model/serialization/index.ts'
@@ -214,8 +215,4 @@ function parseFields(body: Uint8Array): Readonly<Record<string, unknown>> | unde
     // outcome.
     return undefined
   }
-}
-
-function isCode(text: string): text is Code {
-  return Object.hasOwn(catalog, text)
 }

@@ -14,6 +14,7 @@ import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink-result.ts'
 import type { SeedResult } from '../../run/results.ts'
+import { plural } from 'holdfast/internal'
 
 /** The maximum number of faults that are described individually. The rest are only counted. */
 const DESCRIBED_FAULTS_MAX = 3
@@ -79,7 +80,7 @@ function describeReproduction(shrunk: ShrinkResult): string {
   const withClients =
     clients === undefined
       ? ''
-      : ` and ${pluralize(clients.length, shrunk.stage === undefined ? 'client' : 'request')}`
+      : ` and ${plural(clients.length, shrunk.stage === undefined ? 'client' : 'request')}`
   if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
   if (faults.length === 0) {
     const isRace = shrunk.passing?.without === 'overlapping clients'
@@ -89,8 +90,8 @@ function describeReproduction(shrunk: ShrinkResult): string {
   const more =
     faults.length > DESCRIBED_FAULTS_MAX ? `; and ${faults.length - DESCRIBED_FAULTS_MAX} more` : ''
   if (!shrunk.isMinimal)
-    return `Reproduces with ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
-  return `The failure needs ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
+    return `Reproduces with ${faults.length} of ${plural(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
+  return `The failure needs ${faults.length} of ${plural(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
 }
 
 /** Splits the name of an edge or a link into its two endpoints. */
@@ -175,10 +176,6 @@ function describeFault(fault: string): string {
     describeJobFault(fault) ??
     fault
   )
-}
-
-function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
 function formatDuration(ms: number): string {

@@ -3,7 +3,7 @@
  * line or of the service.
  */
 import { auditStatement, type Database } from '../../../db/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError, isHoldfastError, usageError } from '../../../base/errors/index.ts'
 import type { Sharding } from '../../../model/index.ts'
 import { readLoad } from '../load/index.ts'
 import { createMover, type Move, type Mover, type MoverOptions } from '../moves/index.ts'
@@ -85,9 +85,9 @@ export class ShardOperator implements ShardOperations {
     const { shards, isolated } = await this.#readLayout()
     const bucket = bucketOf(this.#sharding, key)
     if (shard !== undefined && !shards.includes(shard))
-      throw usage(`unknown shard '${shard}'. Shards: ${shards.join(', ')}`)
+      throw usageError(`unknown shard '${shard}'. Shards: ${shards.join(', ')}`)
     if (shard === undefined && !isolated.includes(bucket))
-      throw usage(`the key's bucket ${bucket} is not isolated`)
+      throw usageError(`the key's bucket ${bucket} is not isolated`)
     await writeIsolation(this.#directory, bucket, shard ?? null, author)
     return { bucket }
   }
@@ -185,8 +185,4 @@ export class ShardOperator implements ShardOperations {
 /** True until a move is completed or reverted. */
 export function isUnfinished({ status }: Pick<Move, 'status'>): boolean {
   return status === 'running' || status === 'reverting'
-}
-
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', { detail })
 }

@@ -12,7 +12,7 @@
  *   P3. Unless P2 requires moves, a plan is empty if it would improve the balance by less than the
  *       tolerance or the sampling error, and it never makes the busiest shard busier by more.
  */
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError, usageError } from '../../../base/errors/index.ts'
 
 /** The current state of a sharded service. */
 export interface Layout {
@@ -219,16 +219,17 @@ function isWorthwhile(
 function checkGoal({ shards, owners, isolated }: Layout, goal: Goal): void {
   const named = goal.kind === 'rebalance' ? goal.drain : goal.to === undefined ? [] : [goal.to]
   const unknown = named.find((shard) => !shards.includes(shard))
-  if (unknown !== undefined) throw usage(`unknown shard '${unknown}'. Shards: ${shards.join(', ')}`)
+  if (unknown !== undefined)
+    throw usageError(`unknown shard '${unknown}'. Shards: ${shards.join(', ')}`)
   if (goal.kind === 'rebalance') {
     if (shards.every((shard) => named.includes(shard)))
-      throw usage('at least one shard must remain')
+      throw usageError('at least one shard must remain')
     return
   }
   const buckets = goal.kind === 'move' ? goal.buckets : [goal.bucket]
   const invalid = buckets.find((bucket) => owners[bucket] === undefined)
   if (invalid !== undefined)
-    throw usage(`there is no bucket ${invalid}. Buckets: 0 to ${owners.length - 1}`)
+    throw usageError(`there is no bucket ${invalid}. Buckets: 0 to ${owners.length - 1}`)
   const holder = isolated.find((bucket) => owners[bucket] === goal.to)
   if (holder !== undefined && buckets.some((bucket) => bucket !== holder)) {
     throw new HoldfastError('HF_USAGE', {
@@ -257,8 +258,4 @@ function at<Item>(items: readonly Item[], index: number): Item {
   const item = items[index]
   assert(item !== undefined, 'a plan needs at least one shard, and its buckets must exist')
   return item
-}
-
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', { detail })
 }
