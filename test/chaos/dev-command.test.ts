@@ -83,13 +83,13 @@ function assertLogFiles(folder: string, traceId: string): void {
     { ...shared, level: 'error', msg: 'operation failed' },
     { ...shared, level: 'warn', msg: 'request failed', status: 500 },
   ])
-  const count = (service: string, event: RegExp): number =>
+  const count = (service: string, type: string, name: string): number =>
     readFileSync(`${folder}/${service}.jsonl`, 'utf8')
       .split('\n')
-      .filter((line) => event.test(line)).length
-  const calls = count('shop', /"call\.completed".*"shop>cards\.charge"/)
+      .filter((line) => line.includes(`"${type}"`) && line.includes(`"${name}"`)).length
+  const calls = count('shop', 'call.completed', 'shop>cards.charge')
   assert.ok(calls > 0)
-  assert.equal(count('cards', /"request\.completed".*"cards\.charge"/), calls)
+  assert.equal(count('cards', 'request.completed', 'cards.charge'), calls)
 }
 
 test('holdfast dev reports the variables of all services before it opens a database', async (t) => {
