@@ -1,10 +1,12 @@
 /**
  * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/test/map.md`.
  */
+import type { System } from 'holdfast'
+import { buildMap as build, type MapOptions, type SystemMap } from './map/index.ts'
+
 export {
   checkThresholds,
   toJson,
-  buildMap,
   renderMermaid,
   renderSvg,
   renderText,
@@ -17,3 +19,15 @@ export {
   type Severity,
   type SystemMap,
 } from './map/index.ts'
+
+/**
+ * Builds the map of a declared system.
+ *
+ * @throws HF_DECLARATION_INVALID (effect none) if an edge has no valid target, or if an option
+ *   names something that is not in the system.
+ * @example
+ * const map = buildMap(market, { availability: { provider: 0.995 } })
+ */
+export function buildMap(system: System, options: MapOptions = {}): SystemMap {
+  return build(system, options)
+}

@@ -53,7 +53,11 @@ export interface MapOptions {
   readonly instances?: Readonly<Record<string, number>>
   /** The guarantees of the transport that delivers events. @defaultValue HTTP push */
   readonly broker?: BrokerGuarantees
-  /** Telemetry from the running system, to compare with the declarations. */
+}
+
+/** The options with which the development tools build a map. */
+export interface ObservedMapOptions extends MapOptions {
+  /** Observed traffic, to compare with the declarations. */
   readonly observation?: Observation
 }
 
@@ -73,15 +77,8 @@ export interface SystemMap extends SystemMetrics {
   readonly observation: Observation | undefined
 }
 
-/**
- * Builds the map of a declared system.
- *
- * @throws HF_DECLARATION_INVALID (effect none) if an edge has no valid target, or if an option
- *   names something that is not in the system.
- * @example
- * const map = buildMap(market, { availability: { provider: 0.995 } })
- */
-export function buildMap(system: System, options: MapOptions = {}): SystemMap {
+/** Builds the map of a declared system. @throws HF_DECLARATION_INVALID (effect none) */
+export function buildMap(system: System, options: ObservedMapOptions = {}): SystemMap {
   const graph = buildGraph(system, options.causes)
   validateOptions(graph, options)
   const callGraph = buildCallGraph(graph)
