@@ -1,26 +1,33 @@
 /**
  * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/test/map.md`.
  */
+import type { System } from 'holdfast'
+import { buildMap as build, type MapOptions, type SystemMap } from './map/index.ts'
+
 export {
   checkThresholds,
-  findBreakingChanges,
-  diffMaps,
   toJson,
-  buildMap,
   renderMermaid,
-  aggregateTelemetry,
   renderSvg,
   renderText,
   type ThresholdViolation,
-  type BreakingChange,
-  type Difference,
   type Finding,
   type FindingCode,
   type Json,
   type Thresholds,
   type MapOptions,
-  type Observation,
   type Severity,
-  type SvgOptions,
   type SystemMap,
 } from './map/index.ts'
+
+/**
+ * Builds the map of a declared system.
+ *
+ * @throws HF_DECLARATION_INVALID (effect none) if an edge has no valid target, or if an option
+ *   names something that is not in the system.
+ * @example
+ * const map = buildMap(market, { availability: { provider: 0.995 } })
+ */
+export function buildMap(system: System, options: MapOptions = {}): SystemMap {
+  return build(system, options)
+}

@@ -1,5 +1,5 @@
 /**
- * History checkers for linearizability, session guarantees, event delivery and fencing.
+ * History checkers for linearizability, event delivery and fencing.
  */
 export { stronglyConnectedComponents } from './components.ts'
 export { type Counterexample, describeCounterexample, type Line } from './counterexample.ts'
@@ -14,4 +14,3 @@ export { checkLinearizable, type Linearizability } from './linearizable.ts'
 export type { Model } from './model.ts'
 export { register, type RegisterInput, type RegisterOutput, type Scalar } from './register.ts'
 export type { Limits } from './search-limits.ts'
-export { checkSessions, type SessionEntry, type SessionRule } from './session-guarantees.ts'

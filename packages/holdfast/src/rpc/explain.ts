@@ -13,6 +13,7 @@ import {
 } from '../model/index.ts'
 import { serverStages } from './server/server-pipeline.ts'
 import { clientStages } from './client/client-pipeline.ts'
+import { readPath } from './client/classify-http-error.ts'
 
 /**
  * One setting of a policy. `from` is its source, where `fixed` means that it cannot be configured.
@@ -71,18 +72,16 @@ export function explain(
 export function explainServer({
   quota,
   declared: declaredPaths,
-  serverTiming,
   authenticators = [],
   contract,
   tenancy,
-}: Pick<Service, 'quota' | 'declared' | 'serverTiming'> &
+}: Pick<Service, 'quota' | 'declared'> &
   Partial<Pick<Service, 'authenticators' | 'contract' | 'tenancy'>>): readonly ExplainedStage[] {
   const from = (name: string) =>
     declaredPaths.includes(name) ? ('service' as const) : ('default' as const)
   const declared = numbersAt('quota', quota).map((each) => ({ ...each, from: from(each.name) }))
   const inactive = [
-    ...(quota === undefined ? ['quota'] : []),
-    ...(quota === undefined && !serverTiming ? ['response headers'] : []),
+    ...(quota === undefined ? ['quota', 'response headers'] : []),
     ...(authenticators.length === 0 ? ['credentials'] : []),
     ...(authenticators.length === 0 && tenancy?.webhooks === undefined ? ['authorize'] : []),
     ...(authenticators.length === 0 || quota === undefined ? ['deferred quota'] : []),
@@ -111,11 +110,5 @@ function numbersAt(path: string, value: unknown): readonly PolicyValue[] {
 }
 
 function valueAt(value: unknown, path: string): unknown {
-  return path
-    .split('.')
-    .reduce<unknown>(
-      (inner, name) =>
-        typeof inner === 'object' && inner !== null ? Reflect.get(inner, name) : undefined,
-      value,
-    )
+  return readPath(value, ...path.split('.'))
 }

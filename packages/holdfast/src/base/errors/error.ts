@@ -118,3 +118,13 @@ export class InvalidTokenError extends HoldfastError {
     super('HF_INPUT_INVALID', { detail: message, data: [{ path: '', message }] })
   }
 }
+
+/** True for a code in the catalog. */
+export function isCode(value: unknown): value is Code {
+  return typeof value === 'string' && Object.hasOwn(catalog, value)
+}
+
+/** Creates an HF_USAGE error. */
+export function usageError(detail: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', { detail })
+}

@@ -10,7 +10,9 @@ export {
   HoldfastError,
   findHoldfastError,
   InvalidTokenError,
+  isCode,
   isHoldfastError,
+  usageError,
   type RetryHint,
 } from './error.ts'
 export { escapeLines, escapeText } from './escape.ts'
