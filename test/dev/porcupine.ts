@@ -9,7 +9,9 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { checkHistory, readHistory } from '../../packages/dev/src/check/formats.ts'
+import { checkLinearizable, kv, register } from 'holdfast-dev/check'
+import { readJepsenRegister } from './histories/jepsen-register-log.ts'
+import { readKv } from './histories/kv-log.ts'
 
 const folder = process.argv[2] ?? assert.fail('Usage: npm run test:porcupine -- DIRECTORY')
 const files = readdirSync(folder)
@@ -22,7 +24,7 @@ test('every etcd register log gets the expected verdict', () => {
   const logs = files.filter((file) => file.startsWith('etcd_'))
 
   const actual = logs.map((file) => {
-    const { verdict } = checkHistory(readHistory(readText(file), 'jepsen-register'))
+    const { verdict } = checkLinearizable(register, readJepsenRegister(readText(file)))
     return [file, verdict]
   })
 
@@ -36,13 +38,13 @@ test('every etcd register log gets the expected verdict', () => {
 
 for (const file of files.filter((name) => name.startsWith('kv_')))
   test(`the key-value history ${file} gets the verdict in its file name`, () => {
-    const { verdict } = checkHistory(readHistory(readText(file), 'kv'))
+    const { verdict } = checkLinearizable(kv, readKv(readText(file)))
 
     assert.equal(verdict, file.includes('-ok') ? 'linearizable' : 'not linearizable')
   })
 
 test('the bad history of ten clients is shrunk to the one read that lost appends', () => {
-  const result = checkHistory(readHistory(readText('kv_c10-bad.txt'), 'kv'))
+  const result = checkLinearizable(kv, readKv(readText('kv_c10-bad.txt')))
 
   assert.ok(result.verdict === 'not linearizable')
   assert.deepEqual(

@@ -95,12 +95,7 @@ export const TOPICS: readonly Topic[] = [
     'build/version-vectors',
     /holdfast\/src\/(base\/time|features\/version-vectors)\//,
   ),
-  topic(
-    'testing',
-    'Test kit and stubs',
-    'test/testing',
-    /dev\/src\/(testing|conform|stubs?|pglite)\b/,
-  ),
+  topic('testing', 'Test kit and stubs', 'test/testing', /dev\/src\/(testing|conform|stubs?)\b/),
   topic('simulation', 'Simulation', 'test/simulation', /dev\/src\/sim\b/),
   topic('check', 'History checkers', 'test/check', /dev\/src\/check/),
   topic('map', 'The map', 'test/map', /dev\/src\//),

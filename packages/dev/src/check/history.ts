@@ -34,7 +34,7 @@ export interface Operation<Input, Output> {
 /** The operations on one or more objects, in any order. */
 export type History<Input, Output> = readonly Operation<Input, Output>[]
 
-/** The longest history that can be read or checked, chosen to fit comfortably in memory. */
+/** The longest history that can be checked, chosen to fit comfortably in memory. */
 export const HISTORY_LENGTH_MAX = 1_000_000
 
 /**
@@ -54,35 +54,6 @@ export function validateHistory(history: History<unknown, unknown>): void {
         `operation ${index} of process ${process} has invalid times: it was invoked at ${invokedAt} and completed at ${completion?.at}`,
       )
   }
-}
-
-/** The maximum length of a log line, in characters. */
-const LINE_CHARACTERS_MAX = 1_000_000
-
-/**
- * Splits a log into lines.
- *
- * @throws HF_HISTORY_INVALID (effect none) with the line that exceeds a limit.
- */
-export function splitLines(text: string): readonly string[] {
-  const lines = text.trimEnd().split('\n', HISTORY_LENGTH_MAX + 1)
-  const longLineIndex = lines.findIndex(({ length }) => length > LINE_CHARACTERS_MAX)
-  if (longLineIndex >= 0)
-    throw invalidHistoryError(
-      `line ${longLineIndex + 1} is longer than ${LINE_CHARACTERS_MAX} characters`,
-    )
-  if (lines.length > HISTORY_LENGTH_MAX)
-    throw invalidHistoryError(
-      `line ${lines.length} exceeds the limit of ${HISTORY_LENGTH_MAX} lines`,
-    )
-  return lines
-}
-
-/**
- * Returns false if a number may have lost precision when it was parsed, as integers above 2^53 do.
- */
-export function isExact(value: number): boolean {
-  return Number.isFinite(value) && (Number.isSafeInteger(value) || !Number.isInteger(value))
 }
 
 /** Creates the error for an invalid history. */

@@ -32,18 +32,6 @@ Environment:
 
 Variables that are not set are read from .env, next to system.ts or in the working directory.
 All settings: node_modules/holdfast-dev/docs/reference/configuration.md`
-const HISTORY_FORMAT = `
-Before the first write, a register holds null and a kv key holds the empty string.
-
-jepsen-register, from jepsen.log or history.txt:
-  INFO  jepsen.util - 3 :invoke :cas [1 4]
-kv:
-  {:process 2, :type :invoke, :f :append, :key "0", :value "x"}
-json, with one operation per line (without "return", the outcome is unknown):
-  {"process":"a","call":0,"return":3,"input":{"f":"write","key":"x","value":1}}
-  {"process":"b","call":1,"return":5,"input":{"f":"read","key":"x"},"output":1}
-  {"process":"c","call":2,"input":{"f":"cas","key":"x","expected":1,"value":2}}
-Operations are read, write and cas, or get, put and append.`
 
 /** Adds the development commands to the command line. */
 export function addCommands(cli: Command): void {
@@ -256,20 +244,6 @@ function addTestingCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .action(async (url, folder, options) =>
       (await import('./conform/conform.ts')).conformAndExit(url, folder, options),
-    )
-  cli
-    .command('check')
-    .description('check a recorded history for consistency')
-    .command('linearizable')
-    .description('check linearizability; exits with 0 (yes), 1 (no) or 2 (unknown)')
-    .argument('<file>', 'history file')
-    .requiredOption('--format <name>', 'jepsen-register, kv, or json (one operation per line)')
-    .option('--steps <count>', 'maximum number of search steps')
-    .option('--megabytes <count>', 'maximum memory for the search')
-    .option(...JSON_OPTION)
-    .addHelpText('after', HISTORY_FORMAT)
-    .action(async (file, options) =>
-      (await import('./check.ts')).checkLinearizability(file, options),
     )
 }
 

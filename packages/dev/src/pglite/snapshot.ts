@@ -13,8 +13,8 @@
  *   S2. A snapshot is valid only for the instance that it was taken from. `portable-snapshot.ts`
  *       moves one to another instance.
  *
- * This depends on the internals of PGlite 0.5 and Emscripten, so `restorable.ts` first verifies
- * that the same statements give the same result before and after a restore.
+ * This depends on the internals of PGlite 0.5 and Emscripten, so `snapshot.test.ts` checks
+ * a restore on the installed version.
  */
 
 /** A file, directory or device in Emscripten's in-memory file system. */

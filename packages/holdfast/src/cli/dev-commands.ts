@@ -20,7 +20,6 @@ const DEV_COMMANDS = [
   'sim',
   'replay',
   'conform',
-  'check',
   'map',
   'explain',
   'contracts',

@@ -6,7 +6,6 @@ import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
 import { readMigrations, readSchema } from '../../../../packages/holdfast/src/host/index.ts'
 import { system } from 'holdfast'
-import { restorable } from 'holdfast-dev/pglite-snapshot'
 import { simulate } from 'holdfast-dev/sim'
 import { counting } from '../../../dev/sim/counter/system.ts'
 import { project } from '../../../support/sim-project.ts'
@@ -70,7 +69,6 @@ for (const [what, contents, message] of [
     const error = { code: 'HF_MIGRATION_INVALID', message }
 
     await assert.rejects(readSchema(folder), error)
-    await assert.rejects(restorable({ migrations: folder }), error)
   })
 }
 

@@ -679,7 +679,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 400,
     title: 'the history is invalid',
-    fix: 'Correct the problem that the message describes. Run `holdfast check linearizable --help` for the supported formats.',
+    fix: 'Correct the problem that the message describes.',
   },
   HF_TRACES_INVALID: {
     effect: 'none',

@@ -10,9 +10,9 @@
  * Lines from other loggers and from the nemesis are skipped. Any other line is rejected, because
  * silently dropping it could change the verdict.
  */
-import { type History, invalidHistoryError, isExact, splitLines } from './history.ts'
+import { type History, invalidHistoryError } from '../../../packages/dev/src/check/history.ts'
 import { type LogLine, HistoryBuilder } from './pairing.ts'
-import type { RegisterInput, RegisterOutput } from './register.ts'
+import type { RegisterInput, RegisterOutput } from '../../../packages/dev/src/check/register.ts'
 
 /**
  * Matches the prefix that old and new Jepsen versions write in `jepsen.log`. `history.txt` has no
@@ -38,7 +38,7 @@ interface LogEvent extends LogLine {
 /** Parses a Jepsen log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
 export function readJepsenRegister(text: string): History<RegisterInput, RegisterOutput> {
   const builder = new HistoryBuilder<RegisterInput, RegisterOutput>()
-  for (const [index, line] of splitLines(text).entries()) {
+  for (const [index, line] of text.trimEnd().split('\n').entries()) {
     const event = parseEvent(line.trimEnd(), index + 1)
     if (event !== undefined) applyEvent(builder, event)
   }
@@ -84,6 +84,6 @@ function parseValue({ number, value }: LogEvent): number | null {
   if (value === 'nil') return null
   if (!/^-?\d+$/.test(value))
     throw invalidHistoryError(`line ${number}: '${value}' must be an integer or nil`)
-  if (isExact(Number(value))) return Number(value)
+  if (Number.isSafeInteger(Number(value))) return Number(value)
   throw invalidHistoryError(`line ${number}: ${value} exceeds 2^53 and would lose precision`)
 }

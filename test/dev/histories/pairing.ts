@@ -7,7 +7,11 @@
  *   P2. An invocation that is still pending at the end of the log has an unknown outcome.
  *   P3. The time of an event is its line number, because a log records order but not duration.
  */
-import { type History, invalidHistoryError, type Operation } from './history.ts'
+import {
+  type History,
+  invalidHistoryError,
+  type Operation,
+} from '../../../packages/dev/src/check/history.ts'
 
 /** One line of a log. */
 export interface LogLine {

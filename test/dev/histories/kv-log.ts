@@ -6,8 +6,8 @@
  * are `:get`, `:put` and `:append`. An operation that is still pending at the end of the log has an
  * unknown outcome.
  */
-import type { KvInput, KvOutput } from './kv.ts'
-import { type History, invalidHistoryError, splitLines } from './history.ts'
+import type { KvInput, KvOutput } from '../../../packages/dev/src/check/kv.ts'
+import { type History, invalidHistoryError } from '../../../packages/dev/src/check/history.ts'
 import { type LogLine, HistoryBuilder } from './pairing.ts'
 
 const STRING_PATTERN = String.raw`"(?:[^"\\]|\\.)*"`
@@ -25,7 +25,7 @@ interface LogEvent extends LogLine {
 /** Parses a key-value log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
 export function readKv(text: string): History<KvInput, KvOutput> {
   const builder = new HistoryBuilder<KvInput, KvOutput>()
-  for (const [index, line] of splitLines(text).entries()) {
+  for (const [index, line] of text.trimEnd().split('\n').entries()) {
     if (line.trim() !== '') applyEvent(builder, parseEvent(line, index + 1))
   }
   return builder.history()
