@@ -25,7 +25,7 @@ import { decodeValue, jobValues } from './values.ts'
 export type WithJob = <T>(job: JobReference, work: (access: JobAccess) => Promise<T>) => Promise<T>
 
 /** Creates a `jobs` object, whose `get` and `list` use `toRead`. */
-export function createJobWriter(withJob: WithJob, toRead = withJob): JobWriter {
+export function createJobWriter(withJob: WithJob, toRead: WithJob = withJob): JobWriter {
   return {
     get: (job, id) => toRead(job, (access) => getJob(access, id)),
     list: (job, options = {}) => toRead(job, (access) => listJobs(access, options)),

@@ -72,7 +72,7 @@ const { checkIdentifier, checkPage, invalidValue, serializeBounded } = workflowV
 /** Creates a `workflows` object, whose `get` and `list` use `toRead`. */
 export function createWorkflowWriter(
   withWorkflow: WithWorkflow,
-  toRead = withWorkflow,
+  toRead: WithWorkflow = withWorkflow,
 ): WorkflowWriter {
   return {
     get: (workflow, id) => toRead(workflow, (access) => readRun(access, id)),
