@@ -341,6 +341,14 @@ test('the runtime has at most 12 top-level folders', () => {
   assert.ok(folders.length <= 12, folders.join('\n'))
 })
 
+test('the main module exports at most 120 names, including types', () => {
+  // It contains only named re-exports, because it is an index.ts.
+  const lists = codeOf(readFileSync(`${RUNTIME}/index.ts`, 'utf8')).match(/(?<=\{)[^}]+/g) ?? []
+  const names = lists.flatMap((list) => list.split(',')).filter((name) => name.trim() !== '')
+
+  assert.ok(names.length > 0 && names.length <= 120, `It exports ${names.length} names.`)
+})
+
 test('code, comments and imports are extracted without changing positions', () => {
   const text = [
     "import { a } from './a.ts' // from './b.ts'",

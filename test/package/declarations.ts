@@ -3,21 +3,36 @@
  * `--declaration` against the packed packages, which fails if they do not export a type that it needs.
  */
 import {
+  client as declareClient,
   command,
+  compensation,
+  configuration,
   contract,
+  dependency,
   edge,
   event,
   external,
+  job,
+  override,
   query,
+  schedule,
   service,
   sql,
   subscribe,
   subscribeBatch,
   system,
+  topic,
   unchecked,
   withPrepare,
+  workflow,
 } from 'holdfast'
-import { createClient, httpNetwork, nodeWorld, wrap, wrapFetch } from 'holdfast/node'
+import { foreignService } from 'holdfast/auth'
+import { projection, stream, streamHistory } from 'holdfast/event-sourcing'
+import { rawRoute } from 'holdfast/http'
+import { leader } from 'holdfast/leaders'
+import { createClient, httpNetwork, nodeWorld, startWorker, wrap, wrapFetch } from 'holdfast/node'
+import { reconcile, recordsQuery } from 'holdfast/reconciliation'
+import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 
 const Item = z.object({ id: z.string() })
@@ -25,7 +40,7 @@ const Item = z.object({ id: z.string() })
 export const add = command({ input: Item, refuses: { full: Item }, idempotencyKey: ({ id }) => id })
 export const clear = command({ input: Item, output: Item })
 export const find = query({ input: Item, output: unchecked<{ id: string }>() })
-export const added = event({ payload: Item })
+export const added = event({ payload: Item, orderingKey: ({ id }) => id })
 export const stock = contract('stock', { add, clear, find, added })
 export const { add: addOperation, added: addedEvent } = stock
 
@@ -42,6 +57,44 @@ export const batchSubscription = subscribeBatch(stock.added, async () => undefin
 export const shop = service(contract('shop', {}), database, { uses: [toStock], handlers: {} })
 export const externalStock = external(stock)
 export const everything = system('shop', { services: [shop], external: [externalStock] })
+
+export const undo = compensation('add')
+export const invoiced = topic('billing.invoices', { payload: Item })
+export const support = declareClient('support', { uses: [toStock] })
+export const settings = configuration('shop', z.object({ FEE: z.string() }))
+export const mailer = dependency('mailer', () => ({ from: 'shop' }))
+export const fakeMailer = override(mailer, () => ({ from: 'test' }))
+
+export const welcome = job({ name: 'welcome', input: Item, run() {} })
+export const checkout = workflow(stock, database, {
+  name: 'checkout',
+  input: Item,
+  id: ({ id }) => id,
+  run: async (w, item) => w.call('find', toStock.find, item),
+})
+export const report = schedule('report', { cron: '@daily' }, () => {})
+export const worker = await startWorker({ jobs: [welcome] })
+export const enqueued = await worker.jobs.enqueue(welcome, { id: 'a' })
+export const started = await worker.workflows.start(checkout, { id: 'a' })
+
+export const foreign = foreignService(contract('mailer', {}), { language: 'Python' })
+export const route = rawRoute('/api/auth/*')
+export const sweeper = leader('sweeper', { every: '1s' }, () => {})
+export const items = stream('items', {
+  events: [stock.added],
+  initial: () => 0,
+  evolve: (count) => count + 1,
+})
+export const counts = projection('counts', { streams: [items], tables: ['count'], apply() {} })
+export const ledger = contract('ledger', { records: recordsQuery(), history: streamHistory() })
+export const toLedger = edge(ledger, { only: 'all', deadline: '1s' })
+export const sales = reconcile('sales', {
+  expected: toLedger.records,
+  actual: toLedger.records,
+  every: '10m',
+  grace: '5m',
+})
+export const shards = sharded(database, { tables: { carts: 'customer_id' } })
 
 export const wrapped = wrap(toStock, { clear: async (input) => input })
 export const wrappedFetch = wrapFetch('stock', { deadline: '1s' })

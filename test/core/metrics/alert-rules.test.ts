@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Objective } from 'holdfast'
+import type { Objective } from 'holdfast/internal'
 import {
   evaluateObjective,
   generateAlertRules,
