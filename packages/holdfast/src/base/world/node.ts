@@ -5,10 +5,12 @@
  * `afterMicrotasks` avoid globals, because fake timers would otherwise stop all I/O.
  */
 import { getRandomValues } from 'node:crypto'
-import { nextTick } from 'node:process'
 import * as timers from 'node:timers'
 import { TimerWheel } from './timer-wheel.ts'
 import type { Clock, Random, Timers } from './world.ts'
+
+/** Importing `node:process` would evaluate its lazy properties, which opens standard input and takes 2 ms. */
+const nextTick = process.nextTick.bind(process)
 
 /** The maximum delay of a Node.js timer, in ms. A longer delay would fire immediately. */
 const DELAY_MS_MAX = 2_147_483_647
