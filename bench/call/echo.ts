@@ -5,11 +5,7 @@
  */
 import { join } from 'node:path'
 import { z } from 'zod'
-import {
-  httpNetwork,
-  mutualTlsNetwork,
-  nodeWorld,
-} from '../../packages/holdfast/src/adapters/index.ts'
+import { httpNetwork, mutualTlsNetwork, nodeWorld } from '../../packages/holdfast/src/node.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import {

@@ -29,7 +29,7 @@ const greeter = service(greetings, sql({ migrations: new URL('file:///unused/') 
 })
 
 const world = nodeWorld(httpNetwork())
-const host = createServiceHost({
+const host = await createServiceHost({
   service: greeter,
   system: system('bench', { services: [greeter] }),
   world,

@@ -40,7 +40,7 @@ export const endless = job(media, database, {
 
 if (import.meta.main) {
   const instance = service(media, database, { jobs: [pay, endless], handlers: {} })
-  await createServiceHost({
+  const host = await createServiceHost({
     service: instance,
     system: system('studio', { services: [instance] }),
     world: nodeWorld(httpNetwork()),
@@ -48,6 +48,7 @@ if (import.meta.main) {
     migrations: [],
     resolve: () => [],
     onTelemetry: () => {},
-  }).start()
+  })
+  await host.start()
   process.on('disconnect', () => process.exit()).send?.('ready')
 }

@@ -124,7 +124,7 @@ test("a mesh's 403 without problem details never counts toward a dead letter", (
 
 async function startHost(environment: Readonly<Record<string, string>>) {
   const [system, network, telemetry] = [accessSystem(), httpNetwork(), new Array<TelemetryEvent>()]
-  const host = createServiceHost({
+  const host = await createServiceHost({
     service: serviceOf(system, 'payments'),
     system,
     world: nodeWorld(network),

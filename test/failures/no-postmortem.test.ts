@@ -60,7 +60,7 @@ async function runIncident({ isAttached, badRelease = 'v2', spans = 0 }: Options
     isBroken = release !== 'v1'
     const tokens = [{ name: 'test', secret: TOKEN, canWrite: false }]
     const api = new AdminApi({
-      features: FEATURES,
+      loadFeatures: async () => FEATURES,
       world,
       system: store,
       services: ['shop', 'prices'],

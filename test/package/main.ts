@@ -8,6 +8,7 @@ import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
+import { checkLoading } from './loading.ts'
 import { scaffold } from './project.ts'
 import { checkTemplate } from './templates.ts'
 import { checkPgBouncer, checkPnpm, checkWorkflows, checkYarn } from './toolchains.ts'
@@ -29,6 +30,7 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
     await checkDeployment(project)
   },
   library: checkFirstJob,
+  loading: checkLoading,
   pgbouncer: checkPgBouncer,
   existing: checkExistingProject,
   scaffolder: checkPackedScaffolder,

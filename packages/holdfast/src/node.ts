@@ -5,45 +5,31 @@
  * own server, which can mount a service's handler or use a single edge from code that does not
  * otherwise use Holdfast.
  */
+// `adapters/index.ts` would load every feature (ADR 0106).
+export { campaign, type Campaign, type CampaignOptions } from './adapters/campaign.ts'
+export { createClient } from './adapters/client.ts'
+export { mount, type MountedSystem } from './adapters/frameworks/mount-system.ts'
+export { fetchHandler, nodeListener } from './adapters/http/mount.ts'
+export { httpNetwork } from './adapters/http/network.ts'
+export { safeFetch, type SafeFetchOptions } from './adapters/http/safe-fetch.ts'
+export { withHeaders } from './adapters/http/with-headers.ts'
+export { jobsIn, workflowsIn } from './adapters/jobs-in.ts'
+export { nodeWorld, outbox } from './adapters/node.ts'
+export { connectPglite } from './adapters/pglite/pglite.ts'
+export type { DatabaseCredentials } from './adapters/postgres/credentials.ts'
+export { connectPostgres, ensureDatabase } from './adapters/postgres/pool.ts'
+export { serve, type ServeOptions } from './adapters/serve.ts'
+export { fromPg, fromPglite, fromPrisma } from './adapters/sql-clients/from-client.ts'
+export { guardClient } from './adapters/sql-clients/guard-client.ts'
+export type { InstrumentListeners } from './adapters/telemetry/instruments.ts'
 export {
-  campaign,
-  type Campaign,
-  type CampaignOptions,
-  connectPglite,
-  connectPostgres,
-  type DatabaseCredentials,
-  createClient,
-  ensureDatabase,
-  fetchHandler,
-  fromPg,
-  fromPglite,
-  fromPrisma,
-  guardClient,
-  httpNetwork,
-  type InstrumentListeners,
-  jobsIn,
-  workflowsIn,
-  mount,
-  type MountedSystem,
   type MutualTlsNetwork,
   mutualTlsNetwork,
   type MutualTlsOptions,
-  nodeListener,
-  nodeWorld,
-  outbox,
-  safeFetch,
-  type SafeFetchOptions,
-  serve,
-  type ServeOptions,
-  type RunningWorker,
-  startWorker,
-  type WorkerOptions,
-  withHeaders,
-  wrap,
-  wrapFetch,
-  type Fetch,
-  type FetchPolicy,
-} from './adapters/index.ts'
+} from './adapters/tls/tls-network.ts'
+export { type RunningWorker, startWorker, type WorkerOptions } from './adapters/worker.ts'
+export { type Fetch, type FetchPolicy, wrapFetch } from './adapters/wrap/wrap-fetch.ts'
+export { wrap } from './adapters/wrap/wrap.ts'
 export {
   classifyHttpError,
   type AttemptContext,
@@ -62,7 +48,7 @@ export {
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
-export { createServiceHost } from './adapters/index.ts'
+export { createServiceHost } from './adapters/service-host.ts'
 export type { AccessMode, PublicOptions } from './execution/context/index.ts'
 export { fence } from './db/leases/index.ts'
 export type { EtcdOptions } from './host/index.ts'

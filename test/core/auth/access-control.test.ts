@@ -60,7 +60,7 @@ async function start(
   const world = { ...real, clock, timers: { after: real.timers.after.bind(real.timers) } }
   const connections = await pglite.fresh()
   const denials: Denied[] = []
-  const host = createServiceHost({
+  const host = await createServiceHost({
     service: serviceOf(declared, name),
     system: declared,
     world,

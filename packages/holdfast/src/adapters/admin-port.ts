@@ -10,7 +10,6 @@ import type { AdminConfig, Config } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../base/world/index.ts'
-import { FEATURES } from '../features/index.ts'
 import { listen } from './http/server.ts'
 
 const RELOAD_MS = 10_000
@@ -31,7 +30,7 @@ export function createAdminApi(
     release,
     tokens,
     onTelemetry,
-    features: FEATURES,
+    loadFeatures: async () => (await import('../features/index.ts')).FEATURES,
   })
 }
 

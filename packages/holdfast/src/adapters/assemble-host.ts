@@ -6,8 +6,9 @@ import { createServiceHost, type HostOptions, type ServiceHost } from '../host/i
 import { etcdLeases } from './etcd/lease-store.ts'
 import { parseMultipart } from './http/multipart.ts'
 
-/** Creates a host with every feature. It does no I/O of its own, so the simulator uses it too. */
+/** Creates a host with every feature. It imports no module and does no I/O of its own, so the simulator can use it. */
 export function assembleHost(options: HostOptions): ServiceHost {
   const externalLeases = options.etcd && etcdLeases(options.etcd)
-  return createServiceHost(options, { features: FEATURES, externalLeases, parseMultipart })
+  const features = { used: FEATURES, load: async () => FEATURES }
+  return createServiceHost(options, { features, externalLeases, parseMultipart })
 }

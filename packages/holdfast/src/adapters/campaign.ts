@@ -2,7 +2,6 @@
  * Leader election for an application that does not declare a service.
  */
 import { describeEtcdProblem, type EtcdOptions } from '../host/index.ts'
-import { Election, leadersFeature } from '../features/leaders/index.ts'
 import { type ConnectionPool, migrate, openDatabase } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { assertKnownOptions, type LeaderLease, resolveLeaderTtlMs } from '../model/index.ts'
@@ -11,7 +10,6 @@ import { httpNetwork } from './http/network.ts'
 import { nodeWorld } from './node.ts'
 import { borrowConnection, type PgPoolLike } from './postgres/borrowed-connection.ts'
 import { connectPostgres } from './postgres/pool.ts'
-import { etcdLeases } from './etcd/lease-store.ts'
 
 /** Options for `campaign`. */
 export interface CampaignOptions {
@@ -67,6 +65,8 @@ export async function campaign(
   const { etcd, onError = console.error } = options
   const ttlMs = resolveLeaderTtlMs(name, options.ttl)
   assertValidEtcd(etcd)
+  const { Election, leadersFeature } = await import('../features/leaders/index.ts')
+  const externalLeases = etcd && (await import('./etcd/lease-store.ts')).etcdLeases(etcd)
   const connections = connect(options.database)
   const network = httpNetwork()
   const world = nodeWorld(network)
@@ -85,7 +85,7 @@ export async function campaign(
     world,
     database,
     ttlMs,
-    externalLeases: etcd && etcdLeases(etcd),
+    externalLeases,
     scope: [],
     work: ({ lease, signal }) => work({ lease, signal }),
     onChange: () => {},

@@ -48,7 +48,7 @@ import {
   networkWrapperOf,
   ON_HOST_STARTED,
 } from './internal-options.ts'
-import { assembleHost } from './assemble-host.ts'
+import { loadHost } from './load-host.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions extends InstrumentListeners {
@@ -205,7 +205,7 @@ async function start(
     const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
     const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
-      createHost: assembleHost,
+      createHost: loadHost,
       system,
       world,
       networks: await openServiceNetworks(config, network, networks, onTelemetry, wrapNetwork),

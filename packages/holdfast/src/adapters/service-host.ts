@@ -12,7 +12,7 @@ import type { WireHandler } from '../base/world/index.ts'
 import { reportError } from '../telemetry/index.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
 import { type InstrumentListeners, Instruments } from './telemetry/instruments.ts'
-import { assembleHost } from './assemble-host.ts'
+import { loadHost } from './load-host.ts'
 
 const REPORT_INTERVAL_MS = 60_000
 
@@ -22,7 +22,7 @@ const UNVERIFIED = {
 }
 
 /**
- * Creates the host of a service. It does nothing until `start` is called.
+ * Loads the features that a service uses, and creates its host. The host does nothing until `start` is called.
  *
  * `handle` responds with HF_PEER_UNAUTHENTICATED (effect none) to a caller that the transport has
  * not verified, unless `HOLDFAST_ALLOW_PLAINTEXT` is `true`, `NODE_ENV` is `development` or `test`,
@@ -33,9 +33,9 @@ const UNVERIFIED = {
  *
  * @throws HF_CONFIG_INVALID (effect none) if an `OTEL_*` or `HOLDFAST_LOG_*` variable is invalid.
  */
-export function createServiceHost(
+export async function createServiceHost(
   options: Omit<HostOptions, 'tracer' | 'logs'> & InstrumentListeners,
-): ServiceHost {
+): Promise<ServiceHost> {
   const { service, system, world, environment } = options
   const instruments = new Instruments({
     ...options,
@@ -48,7 +48,7 @@ export function createServiceHost(
   const read = (name: string): string | undefined => environment?.[name] ?? process.env[name]
   const nodeEnv = read('NODE_ENV')
   assertTopicsHaveKafka(service, options.broker, nodeEnv)
-  const inner = assembleHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
+  const inner = await loadHost({ nodeEnv, ...options, onTelemetry, logs, tracer })
   const host: ServiceHost = {
     ...inner,
     async start() {

@@ -1,5 +1,6 @@
 /**
- * The features of Holdfast. The core receives this list, and imports none of them.
+ * All features of Holdfast, for the simulator, the command line and operator actions. Importing this
+ * module loads them all, so a running service gets its own from `loader` instead (ADR 0106).
  */
 import type { CoreResults } from '../host/admin/index.ts'
 import type { Feature } from '../host/index.ts'

@@ -43,7 +43,7 @@ export interface Feature {
   readonly operations?: Readonly<Record<string, AdminOperation>>
   overrideTargets?(service: Service): readonly Target[]
   readonly gauges?: GaugeReader
-  /** Called once for each database of every service. It must do no I/O. */
+  /** Called once for each database of a service, if the feature is among its `HostFeatures`. It must do no I/O. */
   attach?(context: ServiceContext): FeatureInstance
   /** Returns the databases of a service, if this feature spreads it over several. */
   openDatabases?(options: HostOptions, createHost: CreateDatabaseHost): ServiceDatabases | undefined
@@ -64,8 +64,8 @@ export interface FeatureUsage {
 }
 
 /**
- * A feature on one database of a running service. Its hooks always apply. The other members are
- * called only if its tables exist, which includes a release that no longer uses the feature.
+ * A feature on one database of a running service. Its hooks apply once it is attached. The other members
+ * are called only if its tables exist, which includes a release that no longer uses the feature.
  */
 export interface FeatureInstance {
   readonly hooks?: ServiceHooks
@@ -77,6 +77,19 @@ export interface FeatureInstance {
   createServiceWorker?(context: ServiceContext, calls: CallFactory): BackgroundWorker | undefined
   /** Returns its fields of the database's snapshot. @throws HF_DB_* after at most `timeoutMs`. */
   measure?(timeoutMs: number): Promise<Partial<DatabaseSnapshot>>
+}
+
+/** The features of one host. Both lists are in order, and may have more than the service needs. */
+export interface HostFeatures {
+  /** Those that the service uses, and those that they require. */
+  readonly used: readonly Feature[]
+  /** Returns them together with those whose tables exist, which is known only when the host starts. */
+  load(installed: ReadonlySet<string>): Promise<readonly Feature[]>
+}
+
+/** Returns what decides which features a host uses. */
+export function usageOf({ service, replicas, broker }: HostOptions): FeatureUsage {
+  return { service, hasReplicas: (replicas?.size ?? 0) > 0, usesKafka: broker?.isKafka === true }
 }
 
 /** Says for each feature whether the service needs its tables, directly or through another feature. */

@@ -27,7 +27,7 @@ import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
 import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
 import { RunningDatabase } from './database-host.ts'
-import type { Feature } from './feature.ts'
+import type { HostFeatures } from './feature.ts'
 import {
   type CreateDatabaseHost,
   openSingleDatabase,
@@ -100,7 +100,7 @@ export function serviceContextOf(host: ServiceHost): ServiceContext {
 
 /** What a host gets from the layers above the core. */
 export interface HostParts extends Pick<ServiceContext, 'externalLeases' | 'parseMultipart'> {
-  readonly features: readonly Feature[]
+  readonly features: HostFeatures
 }
 
 function openDatabases(
@@ -117,7 +117,7 @@ function openDatabases(
       operatorOverrides,
       ...adapters,
     })
-  const [several] = features.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
+  const [several] = features.used.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
   return several ?? openSingleDatabase(options, createHost)
 }
 

@@ -31,7 +31,7 @@ export { isLoopback } from './config/security-config.ts'
 export { databasesOf, serviceContextOf } from './host.ts'
 export { serviceCreating } from './dependencies.ts'
 export { describeEtcdProblem, type EtcdOptions } from './config/etcd-config.ts'
-export { type Feature, featureTablesFor, type FeatureUsage } from './feature.ts'
+export { type Feature, featureTablesFor, type FeatureUsage, usageOf } from './feature.ts'
 export {
   checkDatabase,
   type Health,

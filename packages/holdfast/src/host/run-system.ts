@@ -42,7 +42,7 @@ import type { EndpointConfig } from './config/endpoint-config.ts'
 /** The dependencies of `runSystem`. */
 export interface SystemOptions extends DependencySources {
   /** Creates the host of one service, with its features. */
-  readonly createHost: (options: HostOptions) => ServiceHost
+  readonly createHost: (options: HostOptions) => ServiceHost | Promise<ServiceHost>
   readonly system: System
   readonly world: World
   /** The network of each service that has an identity. @defaultValue `world.network` for all */
@@ -240,7 +240,7 @@ async function startAll(
     const replicas = connectReplicas?.(service)
     const databases = await openDatabases(service, config, connect)
     const network = networks?.get(service.name)
-    const host = createHost({
+    const host = await createHost({
       service,
       system,
       world: network === undefined ? world : { ...world, network },

@@ -2,7 +2,7 @@
  * Connects the services of a process to their metrics destinations. Libraries are loaded only for
  * the destinations in use, and without any, nothing is recorded.
  */
-import { FEATURES } from '../../features/index.ts'
+import { listLoadedFeatures } from '../../features/loader/index.ts'
 import type { Config } from '../../host/index.ts'
 import {
   createRecorder,
@@ -62,7 +62,7 @@ export async function openMetrics(
   const source: Source = {
     ...options,
     services: system.services.filter(({ name }) => config.services.includes(name)),
-    measure: async () => readGauges(system, (await inspect?.()) ?? [], FEATURES),
+    measure: async () => readGauges(system, (await inspect?.()) ?? [], listLoadedFeatures()),
     resources,
   }
   const recorders = [

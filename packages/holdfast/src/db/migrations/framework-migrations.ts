@@ -31,6 +31,11 @@ export interface FeatureTables {
   readonly isUsed: boolean
 }
 
+/** The features in order, or a function that returns them, given the names of those whose tables exist. */
+export type FeatureTablesSource =
+  | readonly FeatureTables[]
+  | ((installed: ReadonlySet<string>) => Promise<readonly FeatureTables[]>)
+
 /** One of Holdfast's migrations that a database lacks. */
 export interface PendingMigration {
   readonly scope: string
@@ -60,8 +65,7 @@ export function featureScope({ name }: Pick<FeatureTables, 'name'>): string {
 
 /** Returns the names of the features whose tables exist. It writes nothing, even to an empty database. */
 export async function listInstalledFeatures(executor: Executor): Promise<ReadonlySet<string>> {
-  const scopes = featureScopesIn(await readAppliedIfAny(executor))
-  return new Set(scopes.map((scope) => scope.slice(FEATURE_PREFIX.length)))
+  return featureNamesIn(await readAppliedIfAny(executor))
 }
 
 /** Returns the migration that a version must have to work after this one, or 0 for none (F4). */
@@ -102,11 +106,12 @@ export function compareFramework(
 /** Compares the database with this release, in a transaction that holds the migration lock. */
 export async function readStatus(
   tx: Transaction,
-  features: readonly FeatureTables[],
+  features: FeatureTablesSource,
 ): Promise<FrameworkStatus> {
   const records = await readApplied(tx)
   if (!records.has(CORE_SCOPE)) await assertNoFrameworkTables(tx)
-  return compareFramework(records, features)
+  const known = typeof features === 'function' ? await features(featureNamesIn(records)) : features
+  return compareFramework(records, known)
 }
 
 /**
@@ -149,6 +154,10 @@ function assertCompatible(
 
 function featureScopesIn(records: AppliedMigrations): readonly string[] {
   return [...records.keys()].filter((scope) => scope.startsWith(FEATURE_PREFIX))
+}
+
+function featureNamesIn(records: AppliedMigrations): ReadonlySet<string> {
+  return new Set(featureScopesIn(records).map((scope) => scope.slice(FEATURE_PREFIX.length)))
 }
 
 async function assertNoFrameworkTables(tx: Transaction): Promise<void> {

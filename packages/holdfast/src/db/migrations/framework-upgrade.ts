@@ -13,7 +13,11 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
-import { type FeatureTables, type PendingMigration, readStatus } from './framework-migrations.ts'
+import {
+  type FeatureTablesSource,
+  type PendingMigration,
+  readStatus,
+} from './framework-migrations.ts'
 import { sqlStateOf } from './migration-errors.ts'
 import { atomicScriptOf } from './migration-plan.ts'
 import { limitLockWait, runScript } from './migration-script.ts'
@@ -42,7 +46,7 @@ export class FrameworkUpgrade {
 
   /** Returns the file names of the migrations that it applied, and of those of a newer version. */
   async run(
-    features: readonly FeatureTables[],
+    features: FeatureTablesSource,
   ): Promise<Record<'applied' | 'newer', readonly string[]>> {
     for (;;) {
       const { followUp, newer } = await this.#withLock(async (tx) => {

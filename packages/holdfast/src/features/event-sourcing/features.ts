@@ -4,6 +4,8 @@
 import type { Feature } from '../../host/index.ts'
 import type { ServiceHooks } from '../../execution/context/index.ts'
 import { projectionLabel } from '../../model/index.ts'
+import { noStreamHooks } from '../usage/no-streams.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { createBackfillWorker, FOLLOWER_HOOKS, FOLLOWER_MIGRATIONS } from './followers/index.ts'
 import { measureFollowers, measureStreams } from './measure.ts'
 import {
@@ -19,7 +21,6 @@ import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import {
   bindStreamReader,
   bindStreamWriter,
-  NO_STREAMS,
   reportSavepoints,
   STREAM_MIGRATIONS,
   STREAM_OPERATIONS,
@@ -31,7 +32,6 @@ const STREAM_HOOKS: ServiceHooks = {
   openWriteScope(context, { tx, addEvents, track }) {
     const { service } = context
     const projections = createProjectionReader(service, tx, 'read-write')
-    if (service.streams.length === 0) return { members: { streams: NO_STREAMS, projections } }
     const writer = new StreamTransactionWriter(context, tx, addEvents)
     return {
       members: { streams: bindStreamWriter(writer, track), projections },
@@ -52,7 +52,7 @@ const STREAM_HOOKS: ServiceHooks = {
 /** Event-sourced streams. */
 export const streamsFeature: Feature = {
   name: 'streams',
-  isUsedBy: ({ service }) => service.streams.length > 0,
+  isUsedBy: IS_USED.streams,
   migrations: STREAM_MIGRATIONS,
   bucketTables: ['stream', 'stream_event', 'stream_snapshot'],
   gauges({ database }, report) {
@@ -60,16 +60,16 @@ export const streamsFeature: Feature = {
       report('streamLength', longest, { stream })
   },
   operations: STREAM_OPERATIONS,
-  attach: ({ service, database }) => ({
-    hooks: STREAM_HOOKS,
-    measure: (timeoutMs) => measureStreams(database, service, timeoutMs),
+  attach: (context) => ({
+    hooks: context.service.streams.length === 0 ? noStreamHooks(context) : STREAM_HOOKS,
+    measure: (timeoutMs) => measureStreams(context.database, context.service, timeoutMs),
   }),
 }
 
 /** Read models of a service's own streams. */
 export const projectionsFeature: Feature = {
   name: 'projections',
-  isUsedBy: ({ service }) => service.projections.length > 0,
+  isUsedBy: IS_USED.projections,
   requires: [streamsFeature],
   migrations: PROJECTION_MIGRATIONS,
   bucketTables: ['projection_parked', 'projection_position'],
@@ -103,7 +103,7 @@ export const projectionsFeature: Feature = {
 /** Read models of other services' streams. */
 export const followersFeature: Feature = {
   name: 'followers',
-  isUsedBy: ({ service }) => service.followers.length > 0,
+  isUsedBy: IS_USED.followers,
   migrations: FOLLOWER_MIGRATIONS,
   // A sharded service has no followers, so these remain from before it was sharded.
   shardTables: ['follower', 'follower_position'],

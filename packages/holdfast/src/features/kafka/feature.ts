@@ -7,6 +7,7 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import { type AdminOperations, change, type Feature, list } from '../../host/index.ts'
 import type { TopicSnapshot } from '../../host/metrics/index.ts'
 import { listSharedTopics } from '../../model/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { KAFKA_MIGRATIONS } from './tables.ts'
 
 /** The result of each operation. */
@@ -33,7 +34,7 @@ const OPERATIONS: AdminOperations<KafkaResults> = {
 /** The positions of a service in its Kafka topics. */
 export const kafkaFeature: Feature = {
   name: 'kafka',
-  isUsedBy: ({ usesKafka }) => usesKafka === true,
+  isUsedBy: IS_USED.kafka,
   migrations: KAFKA_MIGRATIONS,
   shardTables: ['kafka_position', 'kafka_topic'],
   gauges({ database }, report) {

@@ -2,6 +2,7 @@
  * Attaches leaders to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { LEADER_OPERATIONS } from './admin-operations.ts'
 import { createLeaderWorker } from './leader-worker.ts'
 import { LEADER_MIGRATIONS } from './tables.ts'
@@ -9,7 +10,7 @@ import { LEADER_MIGRATIONS } from './tables.ts'
 /** Declared leaders. Those that stand for a reconciliation are run by that feature. */
 export const leadersFeature: Feature = {
   name: 'leaders',
-  isUsedBy: ({ service }) => service.leaders.length > 0,
+  isUsedBy: IS_USED.leaders,
   migrations: LEADER_MIGRATIONS,
   shardTables: ['leader', 'token_epoch'],
   operations: LEADER_OPERATIONS,

@@ -3,6 +3,7 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { createLeaderWorker, leadersFeature } from '../leaders/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { RECONCILIATION_OPERATIONS } from './admin-operations.ts'
 import { withReconciliationHandler } from './run.ts'
 import { readReconciliations } from './status.ts'
@@ -11,7 +12,7 @@ import { RECONCILIATION_MIGRATIONS } from './tables.ts'
 /** Reconciliations. Each one runs as a leader. */
 export const reconciliationFeature: Feature = {
   name: 'reconciliation',
-  isUsedBy: ({ service }) => service.leaders.some((each) => each.reconciliation !== undefined),
+  isUsedBy: IS_USED.reconciliation,
   requires: [leadersFeature],
   migrations: RECONCILIATION_MIGRATIONS,
   shardTables: ['difference', 'reconciliation'],

@@ -2,7 +2,7 @@
  * Attaches read replicas to the core.
  */
 import type { Feature } from '../../host/index.ts'
-import { freshnessesOf } from '../../model/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { withCommitPositions } from './commit-positions.ts'
 import { ReplicaSet } from './router.ts'
 import { REPLICA_MIGRATIONS } from './tables.ts'
@@ -10,10 +10,7 @@ import { REPLICA_MIGRATIONS } from './tables.ts'
 /** Read replicas. */
 export const replicasFeature: Feature = {
   name: 'replicas',
-  // The declaration counts too, because a job that only migrates may not be told about the replicas.
-  isUsedBy: ({ service, hasReplicas }) =>
-    hasReplicas ||
-    freshnessesOf(service.contract).some((each) => each !== 'primary' && each !== 'linearizable'),
+  isUsedBy: IS_USED.replicas,
   migrations: REPLICA_MIGRATIONS,
   shardTables: ['heartbeat'],
   gauges(snapshot, report) {

@@ -9,6 +9,7 @@ import {
 } from '../../execution/context/index.ts'
 import type { Feature } from '../../host/index.ts'
 import type { Service } from '../../model/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { workflowRuntimeOf } from '../workflows/index.ts'
 import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
 import { JOB_LOOKUP, jobEvents, type JobState } from './job-events.ts'
@@ -29,7 +30,7 @@ const watchers = new WeakMap<
 /** Server-sent events. */
 export const serverSentEventsFeature: Feature = {
   name: 'push',
-  isUsedBy: ({ service }) => eventRoutesOf(service).length > 0,
+  isUsedBy: IS_USED.push,
   migrations: PUSH_MIGRATIONS,
   bucketTables: ['pushed_event'],
   attach(host) {

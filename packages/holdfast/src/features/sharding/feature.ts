@@ -2,6 +2,7 @@
  * Attaches sharding to the core.
  */
 import type { Feature } from '../../host/index.ts'
+import { IS_USED } from '../usage/usage.ts'
 import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
 import { MOVED_FEATURES, verifyShardTables, verifyUnsharded } from './routing/index.ts'
@@ -11,7 +12,7 @@ import { SHARDING_MIGRATIONS } from './tables.ts'
 /** Shards, and moves of buckets between them. */
 export const shardingFeature: Feature = {
   name: 'sharding',
-  isUsedBy: ({ service }) => service.db.sharding !== undefined,
+  isUsedBy: IS_USED.sharding,
   requires: MOVED_FEATURES,
   migrations: SHARDING_MIGRATIONS,
   gauges({ shards = [] }, report) {

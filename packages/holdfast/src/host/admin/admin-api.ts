@@ -64,8 +64,8 @@ export interface AdminApiOptions extends Pick<InstanceIdentity, 'release' | 'ser
   readonly system: System
   readonly world: Omit<World, 'network'>
   readonly tokens: readonly AdminToken[]
-  /** Their operations are offered together with those of the core. */
-  readonly features: readonly Feature[]
+  /** Their operations are offered together with those of the core. The first operation calls it. */
+  readonly loadFeatures: () => Promise<readonly Feature[]>
   /** Receives unexpected errors. */
   readonly onTelemetry: TelemetryListener
 }
@@ -87,11 +87,11 @@ const LAST_POLL_MS = 2_000
 export class AdminApi {
   readonly recorder: Recorder
   readonly #options: AdminApiOptions
-  readonly #operations: ReadonlyMap<string, RegisteredOperation>
   readonly #instance: InstanceIdentity
   readonly #hosts = new Map<string, ServiceHost>()
   readonly #callsByService = new Map<string, number>()
   readonly #lastPoll = new AbortController()
+  #operations: ReadonlyMap<string, RegisteredOperation> | undefined
   #polledMs = -Infinity
   #isStopped = false
 
@@ -99,7 +99,6 @@ export class AdminApi {
     const { world, system, release, services } = options
     const startedAtMs = world.clock.wallMs()
     this.#options = options
-    this.#operations = registerOperations(options.features)
     const id = uuid(world.random, startedAtMs)
     this.#instance = { id, system: system.name, release, services, startedAtMs }
     this.recorder = new Recorder(
@@ -119,7 +118,6 @@ export class AdminApi {
     if (request.headers['origin'] !== undefined)
       return failure(403, 'The admin API does not accept requests from browsers.')
     const name = request.method === 'POST' ? /^\/v1\/([\w.]+)$/.exec(request.path)?.[1] : undefined
-    const operation = this.#operations.get(name ?? '')
     try {
       if (name === 'poll') return respond(200, this.#poll(await readJson(request), token))
       if (name === 'inspect')
@@ -127,6 +125,8 @@ export class AdminApi {
           200,
           await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())),
         )
+      this.#operations ??= registerOperations(await this.#options.loadFeatures())
+      const operation = this.#operations.get(name ?? '')
       if (operation === undefined)
         return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
       if (!isPermitted(operation, token)) return failure(403, 'The admin token is read-only.')

@@ -3,7 +3,6 @@
  * they are called.
  */
 import type { Transaction } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
 import type {
   HistoryRequest,
   Stream,
@@ -22,31 +21,12 @@ export type StreamMethods<Interface> = {
   readonly [K in keyof Interface]: (...args: never) => Promise<unknown>
 }
 
-const reject = (): Promise<never> =>
-  Promise.reject(
-    new HoldfastError('HF_STREAM_INVALID', {
-      detail: 'this service has no streams',
-      fix: "List the stream in the service's `streams`.",
-    }),
-  )
-
-/** The `streams` object of a service that declares none. */
-export const NO_STREAMS: StreamMethods<StreamWriter & StreamFeed> = {
-  feed: reject,
-  read: reject,
-  history: reject,
-  load: reject,
-  append: reject,
-  erase: reject,
-}
-
 /** Returns the `streams` object of a query. */
 export function bindStreamReader(
   scope: StreamScope,
   tx: Transaction,
 ): StreamMethods<StreamReader & StreamFeed> {
   const { service, shards, bucket } = scope
-  if (service.streams.length === 0) return NO_STREAMS
   const bind = captureContext()
   // A query without a bucket is a scatter-gather query.
   const reader = new Reader(bucket === undefined ? (shards?.unsharded ?? scope) : scope, tx)

@@ -2,7 +2,7 @@
  * Event-sourced streams: their storage, snapshots and erasure.
  */
 export { decodeEvent, EVENT_COLUMNS, type EventRow, type StoredEvent } from './stored-event.ts'
-export { bindStreamReader, bindStreamWriter, NO_STREAMS } from './access.ts'
+export { bindStreamReader, bindStreamWriter } from './access.ts'
 export { Writer as StreamTransactionWriter } from './writer.ts'
 export {
   listStreams,
