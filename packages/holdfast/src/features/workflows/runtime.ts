@@ -63,11 +63,11 @@ export class WorkflowRuntime {
     openWriteScope: (context, { tx, bind, track }) => {
       const withWorkflow: WithWorkflow = async (workflow, work) =>
         work(this.open(context, tx, workflow))
+      const toRead: WithWorkflow = (workflow, work) =>
+        track(whenVisible(context.database, withWorkflow(workflow, work)))
       const workflows = createWorkflowWriter(
         bind((workflow, work) => track(withWorkflow(workflow, work))),
-        bind((workflow, work) =>
-          track(whenVisible(context.database, withWorkflow(workflow, work))),
-        ),
+        bind(toRead),
       )
       return { members: { workflows } }
     },
