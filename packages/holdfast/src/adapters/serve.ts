@@ -20,6 +20,7 @@ import {
   type Override,
   type Service,
   type System,
+  assertKnownOptions,
 } from '../model/index.ts'
 import { toCredentials } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
@@ -122,6 +123,22 @@ export interface ServeOptions extends InstrumentListeners {
   readonly guardPgPools?: boolean
 }
 
+/** The names in `ServeOptions`. */
+export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
+  'environment',
+  'overrides',
+  'onTelemetry',
+  'onLog',
+  'onSpan',
+  'onUnknownRoute',
+  'broker',
+  'access',
+  'etcd',
+  'databaseCredentials',
+  'externalCredentials',
+  'guardPgPools',
+]
+
 /**
  * Runs all services of a system until `drain` is called. It does not install signal handlers.
  *
@@ -133,6 +150,7 @@ export interface ServeOptions extends InstrumentListeners {
  * process.once('SIGTERM', () => running.drain().then(() => process.exit()))
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
+  assertKnownOptions('serve', options, SERVE_OPTIONS)
   return serveWith(system, options, undefined)
 }
 

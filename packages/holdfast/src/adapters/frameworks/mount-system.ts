@@ -9,7 +9,7 @@
 import { Server } from 'node:net'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { RunningSystem } from '../../host/index.ts'
-import type { System } from '../../model/index.ts'
+import { assertKnownOptions, type System } from '../../model/index.ts'
 import {
   createErrorFormatter,
   createRouter,
@@ -17,7 +17,7 @@ import {
   problemReply,
 } from '../../rpc/index.ts'
 import type { Listener, WireHandler } from '../../base/world/index.ts'
-import { type ServeOptions, serveWith } from '../serve.ts'
+import { type ServeOptions, SERVE_OPTIONS, serveWith } from '../serve.ts'
 import { closeServer, disableKeepAlive } from './application-server.ts'
 
 /** A running system that has no public port of its own. */
@@ -56,6 +56,7 @@ export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
  * process.once('SIGTERM', () => mounted.drain(server))
  */
 export async function mount(system: System, options: ServeOptions = {}): Promise<MountedSystem> {
+  assertKnownOptions('mount', options, SERVE_OPTIONS)
   const requests = new PublicRequests(system)
   const running = await serveWith(system, options, (gateway) => requests.listen(gateway))
   const routers = system.services

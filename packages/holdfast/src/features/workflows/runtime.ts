@@ -63,11 +63,12 @@ export class WorkflowRuntime {
     openWriteScope: (context, { tx, bind, track }) => {
       const withWorkflow: WithWorkflow = async (workflow, work) =>
         work(this.open(context, tx, workflow))
-      const toRead: WithWorkflow = (workflow, work) =>
-        track(whenVisible(context.database, withWorkflow(workflow, work)))
+      const toRead: WithWorkflow = bind((workflow, work) =>
+        track(whenVisible(context.database, withWorkflow(workflow, work))),
+      )
       const workflows = createWorkflowWriter(
         bind((workflow, work) => track(withWorkflow(workflow, work))),
-        bind(toRead),
+        toRead,
       )
       return { members: { workflows } }
     },
