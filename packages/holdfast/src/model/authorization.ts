@@ -44,14 +44,20 @@ export type AuthorizationRule<P = never, Input = never, Tx = SqlExecutor> =
   | 'authenticated'
   | ((context: AuthorizationContext<P, Input, Tx>) => Promise<boolean> | boolean)
 
-type PublicName<C> = {
+/** The names of the operations that have a public route. */
+export type PublicName<C> = {
   [K in keyof C & string]: C[K] extends { readonly http: object } ? K : never
 }[keyof C & string]
+
+/** Any rule but `'anyone'` needs `contract(name, operations, { principal })`. */
+export interface ContractNeedsAPrincipal {
+  readonly '~rule': 'ContractNeedsAPrincipal'
+}
 
 /** One rule for each operation of the contract that has a public route. */
 export type AuthorizationRules<C extends Contract, Tx = SqlExecutor> = {
   readonly [K in PublicName<C>]: [PrincipalOf<C>] extends [never]
-    ? 'anyone'
+    ? 'anyone' | ContractNeedsAPrincipal
     : AuthorizationRule<PrincipalOf<C>, HandlerInput<C[K]>, Tx>
 }
 

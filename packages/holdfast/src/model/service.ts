@@ -11,6 +11,7 @@ import { HoldfastError } from '../base/errors/index.ts'
 import {
   type AuthenticationOptions,
   type AuthorizeOption,
+  type PublicName,
   resolveAuth,
   type ServiceAuth,
 } from './authorization.ts'
@@ -26,7 +27,7 @@ import { assertLeadersFit, type Leader } from './leaders/leader.ts'
 import { findRouteProblems } from './http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
-import type { CheckedHandlers } from './output-check.ts'
+import type { CheckedHandlers, OptionNames, WithProblem } from './output-check.ts'
 import { checkProjections, type Projection } from './event-sourcing/projection.ts'
 import type { Reconciliation } from './reconciliation/reconciliation.ts'
 import { toLeader } from './reconciliation/reconciliation-leader.ts'
@@ -107,6 +108,14 @@ export interface ServiceOptions<
   readonly objectives?: { readonly [K in keyof Callable<NoInfer<C>>]?: OperationObjectives }
 }
 
+/** A missing `authorize` is reported at `handlers`, because the compiler would first print all other options. */
+type HandlersOption<C extends Contract, Tx, Handlers, Given> = [
+  Exclude<'authorize', Given>,
+  PublicName<C>,
+] extends [never, unknown] | [unknown, never]
+  ? CheckedHandlers<HandlersOf<C, Tx>, Handlers>
+  : WithProblem<HandlersOf<C, Tx>, 'the service needs `authorize` for its public routes'>
+
 /** Requires shard keys if the database is sharded. */
 export type ShardByOption<C extends Contract, IsSharded> = [IsSharded] extends [true]
   ? {
@@ -173,10 +182,17 @@ export interface Service extends ServiceAuth {
  *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`,
  *   or if `tenancy` does not cover a webhook, an `'anyone'` route, a schedule or a leader.
  */
-export function service<C extends Contract, Tx, Handlers, IsSharded extends boolean = false>(
+export function service<
+  C extends Contract,
+  Tx,
+  Handlers,
+  IsSharded extends boolean = false,
+  Given extends string = string,
+>(
   contract: C,
   db: MaybeSharded<Tx, IsSharded>,
-  options: ServiceOptions<C, Tx, CheckedHandlers<HandlersOf<C, Tx>, Handlers>> &
+  options: ServiceOptions<NoInfer<C>, NoInfer<Tx>, HandlersOption<C, Tx, Handlers, Given>> &
+    OptionNames<Given> &
     AuthorizeOption<NoInfer<C>, NoInfer<Tx>> &
     ShardByOption<NoInfer<C>, NoInfer<IsSharded>>,
 ): Service {

@@ -3,7 +3,7 @@
  */
 import type { ContentMode } from './broker-guarantees.ts'
 import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
-import type { SqlExecutor } from './executor.ts'
+import type { HandlerExecutor, SqlExecutor } from './executor.ts'
 import {
   type BasePrepareContext,
   type Handler,
@@ -70,8 +70,9 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly shardBy?: ShardKeyFunction
   /**
    * Links the handler's types to those of the enclosing service. It is never present at run time.
+   * As a method, it also admits a declaration that was written outside of any service.
    */
-  readonly '~within'?: { readonly contract: C; readonly tx: Tx }
+  '~within'?(contract: C, tx: Tx): void
 }
 
 /** The delivery options of a subscription. */
@@ -157,8 +158,8 @@ export type WithShardKey<Key> = [Key] extends [never] ? unknown : SubscriptionNe
  */
 export function subscribe<
   E extends NamedOperation<Event>,
-  C extends Contract,
-  Tx,
+  C extends Contract = Contract,
+  Tx = HandlerExecutor,
   Key extends ShardKey = never,
 >(
   event: E,

@@ -13,27 +13,33 @@ export interface QueueLimit {
   readonly maxPerKey?: number | undefined
 }
 
+/** The `retry` option. It has a name so that compiler errors show it. */
+type Retry =
+  | readonly Duration[]
+  | {
+      /** @defaultValue 45 */
+      readonly maxAttempts?: number
+      /** @defaultValue '1h' */
+      readonly maxDelay?: Duration
+      /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
+      readonly maxDuration?: Duration
+    }
+
+/** The `concurrency` option. */
+interface QueueConcurrency extends QueueLimit {
+  /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
+  readonly perInstance?: number
+}
+
 /** The retries and limits of the items with one name. */
 export interface QueueOptions {
   /**
    * By default the delay starts at 1 second and doubles, with jitter, and the attempts last about a day.
    * A list such as `['1m', '10m', '1h']` gives the exact delay before each retry.
    */
-  readonly retry?:
-    | readonly Duration[]
-    | {
-        /** @defaultValue 45 */
-        readonly maxAttempts?: number
-        /** @defaultValue '1h' */
-        readonly maxDelay?: Duration
-        /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
-        readonly maxDuration?: Duration
-      }
+  readonly retry?: Retry
   /** How many attempts run at once. One account gets three quarters of `max` and of `perInstance`. */
-  readonly concurrency?: QueueLimit & {
-    /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
-    readonly perInstance?: number
-  }
+  readonly concurrency?: QueueConcurrency
   /** How many attempts start in any period of the length `per`. @defaultValue no limit */
   readonly rate?: QueueLimit & { readonly per: Duration }
   /**

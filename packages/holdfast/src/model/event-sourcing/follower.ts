@@ -52,7 +52,7 @@ export interface Follower<Tx = unknown> {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   /** Links the handler's types to those of the enclosing service. It is never present at run time. */
-  readonly '~within'?: { readonly tx: Tx }
+  '~within'?(tx: Tx): void
 }
 
 /**

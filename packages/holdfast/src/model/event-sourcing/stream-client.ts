@@ -88,7 +88,8 @@ export interface StreamWriter extends StreamReader {
   append<E extends DeclaredEvent>(
     stream: Stream<E>,
     id: string,
-    events: NewEvent<E> | readonly NewEvent<E>[],
+    // The array has a `type`, so that the compiler compares a single event only with the event of its type.
+    events: NewEvent<E> | (readonly NewEvent<E>[] & { readonly type?: never }),
     options: { readonly expectedVersion: number | 'any' },
   ): Promise<{ readonly version: number }>
   /**

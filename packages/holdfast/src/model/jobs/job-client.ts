@@ -9,6 +9,8 @@ export interface JobReference<Input = never, Result = unknown> {
   readonly name: string
   /** Never present at run time. */
   readonly '~job'?: (input: Input) => Result
+  /** Rejects a workflow. */
+  readonly '~workflow'?: never
 }
 
 /** Every `JobStatus`. */

@@ -6,6 +6,7 @@ import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
+import type { CheckedRun } from '../output-check.ts'
 import type { PrincipalContext } from '../principal.ts'
 import type { TransactionContext } from '../handler.ts'
 import { type QueueLimits, type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
@@ -171,7 +172,10 @@ export function job<
   I extends Schema,
   R extends Schema = Schema<void, void>,
   P extends Schema = Schema<never, never>,
->(options: JobOptions<Contract, HandlerExecutor, I, R, P>): Job<InputOf<I>, OutputOf<R>>
+  Run = unknown,
+>(
+  options: JobOptions<Contract, HandlerExecutor, I, R, P> & CheckedRun<InputOf<R>, Run>,
+): Job<InputOf<I>, OutputOf<R>>
 export function job<
   C extends Contract,
   Tx,
@@ -179,10 +183,12 @@ export function job<
   R extends Schema = Schema<void, void>,
   P extends Schema = Schema<never, never>,
   IsSharded extends boolean = false,
+  Run = unknown,
 >(
   contract: C,
   db: MaybeSharded<Tx, IsSharded>,
   options: JobOptions<C, Tx, I, R, P> &
+    CheckedRun<InputOf<R>, Run> &
     JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Job<InputOf<I>, OutputOf<R>>
 export function job(...args: unknown[]): Job {

@@ -125,7 +125,7 @@ export interface Leader<C extends Contract = Contract, Tx = unknown> {
   /** Set if the leader runs a reconciliation. */
   readonly reconciliation?: Reconciliation
   /** Links the handler's types to those of the enclosing service. It is never present at run time. */
-  readonly '~within'?: { readonly contract: C; readonly tx: Tx }
+  '~within'?(contract: C, tx: Tx): void
 }
 
 /** The type of the cursor that the options declare. */

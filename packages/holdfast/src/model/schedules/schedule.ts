@@ -83,7 +83,7 @@ export interface Schedule<C extends Contract = Contract, Tx = unknown> {
   /**
    * Links the handler's types to those of the enclosing service. It is never present at run time.
    */
-  readonly '~within'?: { readonly contract: C; readonly tx: Tx }
+  '~within'?(contract: C, tx: Tx): void
 }
 
 const NAME = /^[A-Za-z][\w-]{0,62}$/

@@ -14,6 +14,8 @@ export interface WorkflowReference<
   readonly name: string
   /** Never present at run time. */
   readonly '~workflow'?: (input: Input) => { result: Result; events: Events; chunk: Chunk }
+  /** Rejects a job. */
+  readonly '~job'?: never
 }
 
 /** Every `WorkflowStatus`. */

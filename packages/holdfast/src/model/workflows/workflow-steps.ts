@@ -21,6 +21,11 @@ export interface PivotIsNeverCompensated {
   readonly '~rule': 'PivotIsNeverCompensated'
 }
 
+/** A run's journal cannot hold a function, a symbol, a Map or a Set. Return plain data from the step. */
+export interface NotStoredInTheJournal {
+  readonly '~rule': 'NotStoredInTheJournal'
+}
+
 /** A value as it comes back from a run's journal: JSON, with dates and bigints, and without methods. */
 export type Stored<T> = unknown extends T
   ? T
@@ -29,7 +34,7 @@ export type Stored<T> = unknown extends T
     : T extends { toJSON(): infer Json }
       ? Json
       : T extends CallableFunction | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-        ? never
+        ? NotStoredInTheJournal
         : { [K in keyof T]: Stored<T[K]> }
 
 /** What the function of a `step` receives. It holds no transaction. */
@@ -108,7 +113,7 @@ type CallStepOptions<Op, Undo> = Op extends { readonly kind: 'query' }
   : RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)
 
 /** A workflow or a job of the same service. */
-type Child<Input, Result> = WorkflowReference<Input, Result> & JobReference<Input, Result>
+type Child<Input, Result> = WorkflowReference<Input, Result> | JobReference<Input, Result>
 
 /** The option of `child` and `fanOut`. */
 export interface ChildOptions {
