@@ -82,7 +82,7 @@ async function assertLogFiles(folder: string, traceId: string): Promise<void> {
   assert.partialDeepStrictEqual(lines, [
     { ...shared, level: 'info', msg: 'counted', rows: 3, pin: '[redacted]' },
     { ...shared, level: 'error', msg: 'operation failed' },
-    { ...shared, level: 'warn', msg: 'request failed', status: 500 },
+    { ...shared, level: 'info', msg: 'request failed', status: 500 },
   ])
   const { calls, served } = await observeLogs([`${folder}/shop.jsonl`, `${folder}/cards.jsonl`])
   assert.deepEqual([...calls.keys()], ['shop>cards.charge'])

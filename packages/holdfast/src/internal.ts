@@ -180,6 +180,8 @@ export {
   type SpanListener,
   type TelemetryEvent,
   type TelemetryListener,
+  createLogFilter,
+  type LogVerdict,
   toEventRecord,
   withEventLog,
 } from './telemetry/index.ts'

@@ -2,12 +2,14 @@
  * Logs the framework's telemetry events: errors, failed requests, dead letters and lifecycle.
  *
  * An outage produces an event per request, and writing all of them would add to the overload. Each
- * kind of line is therefore limited per second, and the next line says how many were left out.
+ * kind of line is therefore limited per second, and the next line says how many were left out. A failure
+ * that repeats in a polling loop is logged once per minute, and the outer layers of a failure only as `info`.
  */
 import { isOverrideText } from '../policy/index.ts'
 import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
 import type { JobChange, WorkflowChange, TelemetryEvent, TelemetryListener } from './events.ts'
+import { createFailureTracker, type FailureTracker, remember } from './failure-tracker.ts'
 import type { LogLevel, LogRecord } from './log.ts'
 import { acceptsLevel, describeContext, type LogSink, writeRecord } from './logger.ts'
 import { redactFields } from './redact.ts'
@@ -20,41 +22,65 @@ interface Window {
   count: number
 }
 
+/** How an event is logged. `suppressed` counts the lines that were left out before it, or is -1 to leave it out. */
+export type LogVerdict = ReturnType<FailureTracker> & { level: LogLevel; suppressed: number }
+
 /** Returns a listener that logs each event and then passes it to `next`. */
 export function withEventLog(
   next: TelemetryListener,
   sink: LogSink,
   clock: Clock,
 ): TelemetryListener {
-  const windows = new Map<string, Window>()
-  /** Returns the number of lines that were left out before this one, or -1 to leave it out. */
-  const admit = (key: string): number => {
-    const nowMs = clock.monotonicMs()
-    const window = windows.get(key)
-    if (window !== undefined && nowMs < window.untilMs) {
-      window.count += 1
-      return window.count > LINES_PER_SECOND_MAX ? -1 : 0
-    }
-    windows.set(key, { untilMs: nowMs + 1_000, count: 1 })
-    return Math.max(0, (window?.count ?? 0) - LINES_PER_SECOND_MAX)
-  }
+  const filter = createLogFilter(clock)
   return (event) => {
-    const level = levelOf(event)
-    if (acceptsLevel(sink, level)) {
-      const message = messageOf(event)
-      const suppressed = level === 'debug' ? 0 : admit(`${event.service} ${level} ${message}`)
-      if (suppressed >= 0)
-        writeRecord(sink, () =>
-          toRecord(event, { timeMs: clock.wallMs(), level, message }, suppressed),
-        )
-    }
+    const verdict = acceptsLevel(sink, levelOf(event)) && filter(event)
+    if (verdict && verdict.suppressed >= 0 && acceptsLevel(sink, verdict.level))
+      writeRecord(sink, () => toEventRecord(event, clock.wallMs(), verdict))
     return next(event)
   }
 }
 
-/** Returns the log record of an event, regardless of its level and of the limit per second. */
-export function toEventRecord(event: TelemetryEvent, timeMs: number): LogRecord {
-  return toRecord(event, { timeMs, level: levelOf(event), message: messageOf(event) }, 0)
+/** Returns a function that decides how each event of one process is logged. */
+export function createLogFilter(clock: Clock): (event: TelemetryEvent) => LogVerdict {
+  const track = createFailureTracker()
+  const windows = new Map<string, Window>()
+  const admit = (key: string, linesMax: number, periodMs: number): number => {
+    const nowMs = clock.monotonicMs()
+    const window = windows.get(key)
+    if (window !== undefined && nowMs < window.untilMs) {
+      window.count += 1
+      return window.count > linesMax ? -1 : 0
+    }
+    remember(windows, key, { untilMs: nowMs + periodMs, count: 1 })
+    return Math.max(0, (window?.count ?? 0) - linesMax)
+  }
+  return (event) => {
+    const usual = levelOf(event)
+    const failure = usual === 'warn' || usual === 'error' ? track(event) : {}
+    const level = failure.isDuplicate === true ? 'info' : usual
+    const repeatKey = failure.isDuplicate === true ? undefined : repeatKeyOf(event)
+    let suppressed = repeatKey === undefined ? 0 : admit(repeatKey, 1, 60_000)
+    if (level !== 'debug')
+      suppressed ||= admit(
+        `${event.service} ${level} ${messageOf(event)}`,
+        LINES_PER_SECOND_MAX,
+        1_000,
+      )
+    return { ...failure, level: suppressed < 0 ? 'debug' : level, suppressed }
+  }
+}
+
+/** Identifies a failure of work that polls. All loops of a service share an outage of its database. */
+function repeatKeyOf(event: TelemetryEvent): string | undefined {
+  if (event.type === 'event.delivery_failed' && event.retryInMs !== undefined)
+    return `${event.edge} ${event.event} ${event.error}`
+  if (event.type === 'job' && event.change === 'parked') return `${event.id} ${event.detail}`
+  if (event.type !== 'error') return undefined
+  const { service, operation, code, error, traceId } = event
+  const kind = currentContext()?.background?.kind
+  if (traceId !== undefined && kind !== 'leaders' && kind !== 'projections') return undefined
+  if (code === 'HF_DB_UNREACHABLE' || code === 'HF_DB_TIMEOUT') return `${service} ${code}`
+  return `${service} ${operation} ${error instanceof Error ? error.message : code}`
 }
 
 const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
@@ -76,6 +102,9 @@ const JOB_LEVELS: Partial<Record<JobChange, LogLevel>> = {
 }
 
 function levelOf(event: TelemetryEvent): LogLevel {
+  // During an outage, each probe makes the breaker half-open and opens it again.
+  if (event.type === 'breaker' && event.to !== 'closed')
+    return event.from === 'closed' ? 'warn' : 'debug'
   if (event.type === 'request.completed') {
     if (event.status >= 500) return 'warn'
     return event.code === undefined ? 'debug' : 'info'
@@ -104,6 +133,7 @@ const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
 /** Messages contain no variable text, so that they can be searched for and counted. */
 function messageOf(event: TelemetryEvent): string {
   if (event.type === 'error') return 'operation failed'
+  if (event.type === 'breaker') return `circuit breaker ${event.to}`
   if (event.type === 'lifecycle') return `service ${event.phase}`
   if (event.type === 'workflow' || event.type === 'job' || event.type === 'lease')
     return `${event.type} ${event.change}`
@@ -114,10 +144,11 @@ function messageOf(event: TelemetryEvent): string {
   return event.type.replaceAll(/[._]/g, ' ')
 }
 
-function toRecord(
+/** Returns the log record of an event, even if the verdict is to leave it out. */
+export function toEventRecord(
   event: TelemetryEvent,
-  line: Pick<LogRecord, 'timeMs' | 'level' | 'message'>,
-  suppressed: number,
+  timeMs: number,
+  { level, suppressed, error }: LogVerdict = { level: levelOf(event), suppressed: 0 },
 ): LogRecord {
   // The ordering key is left out, because it is derived from the payload.
   const all: TelemetryEvent & EventContext = event
@@ -127,14 +158,17 @@ function toRecord(
   const isCurrent =
     type === 'event.delivery_failed' ||
     (traceId !== undefined && context?.trace.traceId === traceId)
+  const added = { ...(error !== undefined && { error }), ...(suppressed > 0 && { suppressed }) }
   return {
-    ...line,
+    timeMs,
+    level,
+    message: messageOf(event),
     ...describeContext(service, isCurrent ? context : undefined),
     ...(operation === undefined ? undefined : { operation }),
     ...(caller === undefined || isCurrent ? undefined : { caller }),
     ...(traceId === undefined ? undefined : { traceId }),
     eventType: type,
-    fields: roundDurations(redactFields(suppressed === 0 ? fields : { ...fields, suppressed })),
+    fields: roundDurations(redactFields({ ...fields, ...added })),
   }
 }
 

@@ -76,6 +76,8 @@ export type TelemetryEvent =
        * returned instead.
        */
       readonly code: Code | undefined
+      /** Why the call failed. */
+      readonly detail?: string
       /** The name of the business error, if the outcome is `refused`. */
       readonly refusal?: string
       /** Set if the response is degraded: `fallback`, or `stale;age=12` with the age in seconds. */
@@ -261,6 +263,8 @@ export type TelemetryEvent =
       readonly operation: string
       readonly code: Code | undefined
       readonly error: unknown
+      /** Set if the error stops a job or a workflow, whose own event follows. */
+      readonly isFinal?: true
       readonly traceId: string | undefined
     }
 

@@ -38,7 +38,7 @@ export {
 } from './trace-context.ts'
 export type { LogLevel, LogListener, LogRecord } from './log.ts'
 export type { FinishedSpan, SpanAttributes, SpanKind, SpanLink, SpanListener } from './span.ts'
-export { toEventRecord, withEventLog } from './event-log.ts'
+export { createLogFilter, type LogVerdict, toEventRecord, withEventLog } from './event-log.ts'
 export {
   LocalSpan,
   LocalTracer,

@@ -16,6 +16,8 @@ export interface ErrorDetails {
   readonly code?: Code | undefined
   /** @defaultValue none */
   readonly traceId?: string | undefined
+  /** @defaultValue false */
+  readonly isFinal?: boolean | undefined
 }
 
 /** `operation` names what has failed, such as `relay` or `orders.place`. */
@@ -23,7 +25,7 @@ export function reportError(
   source: ErrorSource,
   operation: string,
   error: unknown,
-  { code = isHoldfastError(error) ? error.code : undefined, traceId }: ErrorDetails = {},
+  { code = isHoldfastError(error) ? error.code : undefined, traceId, isFinal }: ErrorDetails = {},
 ): void {
   source.onTelemetry({
     type: 'error',
@@ -32,5 +34,6 @@ export function reportError(
     code,
     error,
     traceId,
+    ...(isFinal === true && { isFinal }),
   })
 }

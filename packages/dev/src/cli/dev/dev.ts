@@ -27,6 +27,7 @@ import {
   print,
   printJson,
   publicRoutes,
+  createLogFilter,
   toEventRecord,
   toLogRecord,
 } from 'holdfast/internal'
@@ -40,7 +41,7 @@ import { stopClockAtBreakpoints } from './breakpoints.ts'
 import { recordValues } from './record-values.ts'
 import type { DevTarget } from './target.ts'
 import { loadEnvFile } from './env-file.ts'
-import { createHoldFilter, formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
+import { formatEvent, formatLog, formatUnknownRoute } from './format-event.ts'
 import { formatRoutes } from './format-routes.ts'
 import { withHostCheck } from './host-check.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
@@ -138,11 +139,7 @@ async function startWithTools(
   tools.defer(() => logs.close())
   const log: LogListener = (record) => reportLog(record, logs, asJson)
   const checkEdges = watchUndeclaredEdges(system, (edge) => reportUndeclaredEdge(edge, asJson))
-  const onTelemetry = createTelemetryPrinter(asJson, (event) => {
-    // `holdfast map --observed` needs every event, and `onLog` receives only some.
-    logs.write(toEventRecord(event, nodeClock.wallMs()))
-    checkEdges(event)
-  })
+  const onTelemetry = callBoth(createTelemetryPrinter(logs, asJson), checkEdges)
   const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
   if (isFirstRun && !asJson)
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
@@ -207,13 +204,14 @@ function callBoth<Args extends unknown[]>(
   }
 }
 
-function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): TelemetryListener {
-  const isRepeatedHold = createHoldFilter()
+function createTelemetryPrinter(logs: LogFiles, asJson: boolean): TelemetryListener {
+  const filter = createLogFilter(nodeClock)
   return (event) => {
-    log(event)
+    const verdict = filter(event)
+    // `holdfast map --observed` needs every event, and `onLog` receives only some.
+    logs.write(toEventRecord(event, nodeClock.wallMs(), verdict))
     if (asJson) return printJson(toLogRecord(event))
-    if (isRepeatedHold(event, nodeClock.monotonicMs())) return
-    const line = formatEvent(event, nodeClock.wallMs())
+    const line = formatEvent(event, nodeClock.wallMs(), verdict)
     if (line !== undefined) print(line)
   }
 }

@@ -9,6 +9,7 @@ import {
   isOverrideText,
   unreachable,
   type LogRecord,
+  type LogVerdict,
   type TelemetryEvent,
   formatTimestamp,
   paint,
@@ -19,24 +20,19 @@ import {
  * Returns the line for an event, or `undefined` if that type of event appears only in the log
  * files.
  */
-export function formatEvent(event: TelemetryEvent, wallMs: number): string | undefined {
-  const description = describeEvent(escapeFields(event))
+export function formatEvent(
+  event: TelemetryEvent,
+  wallMs: number,
+  { suppressed = 0, isDuplicate = false, error }: Partial<LogVerdict> = {},
+): string | undefined {
+  if (suppressed < 0 || (event.type === 'error' && isDuplicate && !event.isFinal)) return undefined
+  // The line of each layer says what happens next, but only the first says why.
+  const hasReason = event.type === 'error' || (!isDuplicate && error === undefined)
+  const description = describeEvent(Object.assign(escapeFields(event), hasReason ? {} : NO_REASON))
   return description === undefined ? undefined : formatLine(event.service, description, wallMs)
 }
 
-const HOLD_REMINDER_MS = 30_000
-
-/** Held events are offered many times per second. Returns a test for the reports that add nothing. */
-export function createHoldFilter(): (event: TelemetryEvent, nowMs: number) => boolean {
-  const printedAtMs = new Map<string, number>()
-  return (event, nowMs) => {
-    if (event.type !== 'event.delivery_failed' || !isOverrideText(event.error)) return false
-    const subscription = `${event.edge} ${event.event}`
-    if (nowMs - (printedAtMs.get(subscription) ?? -Infinity) < HOLD_REMINDER_MS) return true
-    printedAtMs.set(subscription, nowMs)
-    return false
-  }
-}
+const NO_REASON = { detail: undefined, error: '' }
 
 /** Returns the line for a request to the public port that matches no route. */
 export function formatUnknownRoute(method: string, path: string, wallMs: number): string {
@@ -79,7 +75,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     case 'request.completed':
       return describeRequest(event)
     case 'call.completed':
-      return `→ ${event.edge.padEnd(30)} ${formatOutcome(event.outcome)} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}${formatCode(event.refusal ?? event.code)}${event.degraded === undefined ? '' : paint('yellow', `  ${event.degraded}`)}`
+      return `→ ${event.edge.padEnd(30)} ${formatOutcome(event.outcome)} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}${formatCode(event.refusal ?? event.code)}${event.degraded === undefined ? '' : paint('yellow', `  ${event.degraded}`)}${event.detail === undefined ? '' : `  ${event.detail}`}`
     case 'event.emitted':
       return `⇢ ${event.event.padEnd(30)} ${paint('dim', `${shortenId(event.id)} to ${event.edges.length || 'no'} subscriber${event.edges.length === 1 ? '' : 's'}`)}`
     case 'event.consumed':
@@ -148,7 +144,7 @@ function describeDeliveryFailure(
     event.retryInMs === undefined
       ? paint('red', 'dead-lettered (see holdfast dead-letters list)')
       : `retrying in ${formatMs(event.retryInMs).trim()}`
-  return `✗ ${`${event.edge} ${event.event}`.padEnd(30)} ${paint('yellow', 'delivery failed')}  attempt ${event.attempts}, ${next}  ${event.error.slice(0, 120)}`
+  return `${event.error === '' ? ' ' : '✗'} ${`${event.edge} ${event.event}`.padEnd(30)} ${paint('yellow', 'delivery failed')}  attempt ${event.attempts}, ${next}  ${event.error.slice(0, 120)}`.trimEnd()
 }
 
 function formatOutcome(

@@ -36,7 +36,8 @@ export function recordValues(environment: Environment, log: LogListener): TraceV
       const where = locations.has(undefined) ? '' : ` (${[...locations].join(' or ')})`
       log({
         timeMs: nodeClock.wallMs(),
-        level: 'warn',
+        // If no code catches the error, the operation reports it.
+        level: 'info',
         message: `PostgreSQL ${text}${where}`,
         // The name of an operation starts with that of its service.
         service: /^[\w-]*/.exec(context.operation)?.[0] ?? '',

@@ -487,7 +487,9 @@ function listInstanceOrigins(
 function formatTelemetryEvent(event: TelemetryEvent): string {
   let text = ''
   for (const name of Object.keys(event)) {
-    if (name === 'service') continue
+    // The trace shows elsewhere why a call has failed, and whether an error was final.
+    if (name === 'service' || name === 'isFinal') continue
+    if (name === 'detail' && event.type === 'call.completed') continue
     const value: unknown = event[name as keyof TelemetryEvent] // The name comes from `Object.keys`.
     if (text !== '') text += ' '
     text += `${name}=${name === 'error' ? describeError(value) : formatValue(value)}`

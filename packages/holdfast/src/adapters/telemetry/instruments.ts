@@ -161,5 +161,6 @@ function isInOutput(
   output: TelemetrySettings['logOutput'],
 ): boolean {
   if (output === 'none') return false
-  return output === 'all' || eventType === undefined || (output === 'errors' && level === 'error')
+  const isFailure = level === 'warn' || level === 'error'
+  return output === 'all' || eventType === undefined || (output === 'errors' && isFailure)
 }

@@ -33,7 +33,7 @@ export interface BackgroundOperation {
   /** Runs a function as part of the operation. */
   run<T>(work: () => T): T
   /** Reports an error under the operation's name and trace. */
-  report(error: unknown, code?: Code): void
+  report(error: unknown, code?: Code, isFinal?: boolean): void
   /** Ends the span, as failed if there is an error type. Only the first call counts. */
   end(errorType?: string): void
 }
@@ -58,8 +58,10 @@ export function startBackgroundOperation(
   return {
     traceId,
     run: (work) => runInContext(context, work),
-    report: (error, code) =>
-      runInContext(context, () => reportError(serviceContext, operation, error, { code, traceId })),
+    report: (error, code, isFinal) =>
+      runInContext(context, () =>
+        reportError(serviceContext, operation, error, { code, traceId, isFinal }),
+      ),
     end: (errorType) => span?.end(errorType),
   }
 }

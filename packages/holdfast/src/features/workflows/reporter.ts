@@ -23,6 +23,8 @@ import type { Action, StepOutcome } from './outcomes.ts'
 import type { Plan } from './planner.ts'
 import { workflowValues } from './values.ts'
 
+const { invalidValue } = workflowValues
+
 /** The reporter of one attempt. */
 export class RunReporter {
   readonly #options: AttemptOptions
@@ -98,7 +100,7 @@ export class RunReporter {
     if (outcome?.kind === 'error' && outcome.isFailure && kind !== 'call')
       runInContext(context, () => this.reportError(step, outcome.error))
     if (outcome?.kind === 'mistake')
-      this.reportError(step, workflowValues.invalidValue(`Step '${step}': ${outcome.message}`))
+      this.reportError(step, invalidValue(`Step '${step}': ${outcome.message}`), true)
     const attributes =
       outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
     span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
@@ -113,10 +115,10 @@ export class RunReporter {
       this.report({ change: journal.header.failure === undefined ? 'completed' : 'compensated' })
     // A parked run is offered again and again.
     if (next.kind !== 'park' || next.reason === this.#options.claimed.error) return
-    this.report({ change: 'stuck', detail: next.reason })
     // The test kit fails a test on an error, and a mistake can be gone when the run is offered again.
     if (replay.problem !== undefined && replay.misfit === undefined)
-      this.reportError(undefined, replay.thrown ?? workflowValues.invalidValue(replay.problem))
+      this.reportError(undefined, replay.thrown ?? invalidValue(replay.problem), true)
+    this.report({ change: 'stuck', detail: next.reason })
   }
 
   report({ change, entry, detail }: Notice): void {
@@ -139,10 +141,10 @@ export class RunReporter {
     })
   }
 
-  reportError(step: string | undefined, error: unknown): void {
+  reportError(step: string | undefined, error: unknown, isFinal = false): void {
     const code = isHoldfastError(error) ? error.code : 'HF_HANDLER_FAILED'
-    const { traceId } = this.#context.trace
-    reportError(this.#options.serviceContext, this.#operationOf(step), error, { code, traceId })
+    const details = { code, traceId: this.#context.trace.traceId, isFinal } as const
+    reportError(this.#options.serviceContext, this.#operationOf(step), error, details)
   }
 
   /** The name in logs and metrics, such as `orders:checkout/reserve`. */

@@ -135,6 +135,7 @@ export function telemetryStage({ caller, name }: EdgeRuntime): Interceptor | und
         edge: name,
         outcome: result.kind,
         code: codeOf(result),
+        ...('error' in result ? { detail: result.error.detail } : undefined),
         ...(result.kind === 'refused' ? { refusal: result.refusal.code } : undefined),
         degraded: result.kind === 'ok' ? result.degraded : undefined,
         attempts: result.attempts,

@@ -1,0 +1,99 @@
+/**
+ * Counts the warnings and errors that one process logs for each ordinary failure.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type LogRecord, serve, type TelemetryEvent } from 'holdfast/node'
+import { ensureDatabase } from '../../packages/holdfast/src/adapters/postgres/ensure-database.ts'
+import { startPostgres } from '../support/postgres-server.ts'
+import { eventually } from '../support/test-pki.ts'
+import { failingSystem } from '../support/failing-system.ts'
+
+test('one failure gives one line, which says what has failed and why', async (t) => {
+  const lines: LogRecord[] = []
+  const events: TelemetryEvent[] = []
+  await using stack = new AsyncDisposableStack()
+  const postgres = stack.adopt(await startPostgres(), (each) => each.stop())
+  const running = await serve(failingSystem, {
+    environment: {
+      PORT: '0',
+      DATABASE_URL_SHOP: await ensureDatabase(postgres.url, 'shop'),
+      DATABASE_URL_STOCK: await ensureDatabase(postgres.url, 'stock'),
+      HOLDFAST_URL_BANK: 'http://127.0.0.1:9',
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+      HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+    },
+    onLog: (line) => void ((line.level === 'warn' || line.level === 'error') && lines.push(line)),
+    onTelemetry: (event) => void events.push(event),
+  })
+  stack.defer(() => running.drain())
+
+  /** Sends a request, waits for the event that ends its work, and compares the lines. */
+  const check = (route: string, last: string, ...expected: readonly RegExp[]): Promise<void> =>
+    t.test(route, async () => {
+      const [method = '', path] = route.split(' ')
+      const headers = { 'content-type': 'application/json' }
+      if (path !== undefined)
+        await fetch(running.origin + path, method === 'GET' ? {} : { method, headers, body: '{}' })
+      await eventually(last, () => events.some((each) => summarize(each) === last))
+      events.length = 0
+      const actual = lines
+        .splice(0)
+        .map(
+          ({ message, operation = '-', fields }) =>
+            `${message} ${operation} ${JSON.stringify(fields)}`,
+        )
+      assert.equal(actual.length, expected.length, actual.join('\n'))
+      for (const [index, pattern] of expected.entries()) assert.match(actual[index] ?? '', pattern)
+    })
+
+  await check('schedule', 'job retrying', /^operation failed shop@purge .*no purge/)
+  await check('GET /throws', 'request.completed', /^operation failed shop\.throws .*no shelf/)
+  await check('GET /statement', 'request.completed', /^operation failed shop\.statement .*missing/)
+  await check('GET /callee', 'request.completed', /^operation failed stock\.count .*no count/)
+  await check(
+    'GET /down',
+    'request.completed',
+    /^call failed .*shop>bank\.rate.*HF_CALL_NOT_SENT.*"detail"/,
+  )
+  await check('GET /caught', 'request.completed', /^call failed/, /^operation failed .*no default/)
+  await check(
+    'POST /job',
+    'job failed',
+    /^operation failed shop#mail .*no mail/,
+    /^job failed .*"mail".*no mail.*"stack"/,
+  )
+  await check(
+    'POST /step',
+    'workflow compensated',
+    /trip\/pay .*no card/,
+    /trip\/pay .*no card/,
+    /trip\/book .*no refund/,
+  )
+  await check('POST /mistake', 'workflow stuck', /^workflow stuck .*"fetcher".*Response/)
+  await check(
+    'POST /event',
+    'dead letter',
+    /stock<shop\.placed .*no stock/,
+    /stock<shop\.placed .*no stock/,
+    /^event dead-lettered .*no stock/,
+  )
+
+  await t.test('a database that is down', async () => {
+    await postgres.restart(() =>
+      eventually(
+        'the loops have failed often',
+        () => events.filter(({ type }) => type === 'error').length >= 12,
+      ),
+    )
+
+    const services = lines.map(({ service }) => service)
+    assert.deepEqual(services, [...new Set(services)])
+    assert.match(JSON.stringify(lines[0]), /HF_DB_UNREACHABLE/)
+  })
+})
+
+function summarize(event: TelemetryEvent): string {
+  if (event.type === 'event.delivery_failed' && event.retryInMs === undefined) return 'dead letter'
+  return 'change' in event ? `${event.type} ${event.change}` : event.type
+}
