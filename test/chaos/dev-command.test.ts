@@ -81,7 +81,7 @@ function assertLogFiles(folder: string, traceId: string): void {
   assert.partialDeepStrictEqual(lines, [
     { ...shared, level: 'info', msg: 'counted', rows: 3, pin: '[redacted]' },
     { ...shared, level: 'error', msg: 'operation failed' },
-    { ...shared, level: 'warn', msg: 'request failed', status: 500 },
+    { ...shared, level: 'info', msg: 'request failed', status: 500 },
   ])
   const count = (service: string, type: string, name: string): number =>
     readFileSync(`${folder}/${service}.jsonl`, 'utf8')

@@ -179,6 +179,8 @@ export {
   type SpanListener,
   type TelemetryEvent,
   type TelemetryListener,
+  createLogFilter,
+  type LogVerdict,
   toEventRecord,
   withEventLog,
 } from './telemetry/index.ts'
