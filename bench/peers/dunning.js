@@ -8,7 +8,7 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL })
 const dunning = DBOS.registerWorkflow(
   async (id) => {
     for (const days of [1, 3, 7]) {
-      await DBOS.runStep(() => sendReminder(id, `${id}:${days}`), { retriesAllowed: true })
+      await DBOS.runStep(() => sendReminder(id, [id, days].join(':')), { retriesAllowed: true })
       if (await DBOS.recv('paid', days * 86_400)) return
     }
     await DBOS.runStep(async () => {

@@ -69,13 +69,13 @@ function noisyHour(
 const countHours = (isCounted: (seed: number) => boolean): number =>
   Array.from({ length: 100 }, (_, index) => index + 1).filter(isCounted).length
 
-test('noise is rarely taken for a slowdown, although it often raises the last p99 by 20%', () => {
-  const hasWorseP99 = (seed: number): boolean => {
-    const hour = noisyHour(seed)
-    const [first = 0, , , , last = 0] = windows.map((each) => measurePerformance(hour, each).p99Ms)
-    return last > 1.2 * first
-  }
+const hasWorseP99 = (seed: number): boolean => {
+  const hour = noisyHour(seed)
+  const [first = 0, , , , last = 0] = windows.map((each) => measurePerformance(hour, each).p99Ms)
+  return last > 1.2 * first
+}
 
+test('noise is rarely taken for a slowdown, although it often raises the last p99 by 20%', () => {
   assert.ok(countHours(hasWorseP99) >= 10)
   assert.ok(countHours((seed) => findSlowdowns(noisyHour(seed), windows).length > 0) <= 1)
 })
@@ -96,13 +96,13 @@ for (const [name, shapes] of Object.entries(PLANTED))
     assert.ok(found >= 95, `It was found in ${found} of 100 runs.`)
   })
 
-test('the last ten minutes may have at most 20% fewer requests than minutes 10 to 20', () => {
-  const without = (count: number) =>
-    findSlowdowns(
-      sample(() => 100).filter((_, index) => index < 1_000 || index % 20 >= count),
-      windows,
-    )
+const without = (count: number) =>
+  findSlowdowns(
+    sample(() => 100).filter((_, index) => index < 1_000 || index % 20 >= count),
+    windows,
+  )
 
+test('the last ten minutes may have at most 20% fewer requests than minutes 10 to 20', () => {
   assert.deepEqual(without(3), [])
   assert.deepEqual(without(5), ['throughput'])
 })

@@ -24,7 +24,10 @@ const SUPPORTED = {
 } as const
 
 /** @throws HF_CONFIG_INVALID (effect none) if the package is installed in a version that is not supported. */
-export function assertPeerVersion(name: keyof typeof SUPPORTED, base = import.meta.url): void {
+export function assertPeerVersion(
+  name: keyof typeof SUPPORTED,
+  base: string = import.meta.url,
+): void {
   const [first, end] = SUPPORTED[name]
   const version = readVersion(name, base) ?? first
   if (rank(version) >= rank(first) && rank(version) < rank(end)) return

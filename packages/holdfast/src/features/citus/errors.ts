@@ -18,7 +18,7 @@ const LOST_CONNECTION = /^$|^SSL |^could not (?:send|receive) data|\bconnection\
 export function normalizeError(error: unknown): unknown {
   if (!(error instanceof Error)) return error
   const { code = '', routine = '', where = '' } = Object(error)
-  if (routine === FORWARDED && /^23/.test(code))
+  if (routine === FORWARDED && code.startsWith('23'))
     return Object.assign(error, findNames(error.message))
   if (code !== 'XX000') return error
   if (routine === FORWARDED ? LOST_CONNECTION.test(error.message) : LOST_IN_COMMIT.test(routine)) {
