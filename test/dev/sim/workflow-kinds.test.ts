@@ -93,8 +93,14 @@ test('a step runs again after its result is lost, and after a crash that follows
   }
 })
 
-test('a run that a bug has parked is reported', async () => {
-  const { violations } = await simulate(createDesk(), { ...book('bug'), seeds: 1 })
+test('a bug is reported with its line, and its parked run even if the error is allowed', async () => {
+  const options = { ...book('bug'), seeds: 1 }
+  const plain = await simulate(createDesk(), options)
+  const allowed = await simulate(createDesk(), {
+    ...options,
+    allow: { errors: [{ operation: 'desk:trip', error: /no such trip/ }] },
+  })
 
-  assert.match(violations[0]?.detail ?? '', /run bug is stuck.*no such trip/)
+  assert.match(plain.violations[0]?.detail ?? '', /no such trip \(.*kinds\.test\.ts:\d+\)/)
+  assert.match(allowed.violations[0]?.detail ?? '', /run bug is stuck.*no such trip/)
 })
