@@ -150,6 +150,8 @@ for (const engine of engines) {
         undefined,
       )
 
+    // The first use of a snapshot is compared with the events.
+    assert.deepEqual(await load(first), [8, 2 + 8])
     assert.deepEqual(await load(first), [8, 2])
     assert.equal((await check()).matchesSnapshot, true)
     factor = 2
@@ -158,6 +160,7 @@ for (const engine of engines) {
       evolve: counting,
       snapshot: { schema: State, every: 5, version: 2 },
     })
+    assert.deepEqual(await load(increased), [16, 8])
     assert.deepEqual(await load(increased), [16, 8])
     assert.deepEqual(await load(increased), [16, 0])
     assert.deepEqual(
@@ -171,6 +174,31 @@ for (const engine of engines) {
 
     await rig.run(({ streams }) => streams.append(upcasting, 'a', deposit('a'), ANY))
     await assert.rejects(load(first), { code: 'HF_STREAM_UNREADABLE' })
+  })
+
+  test(`${engine.name}: after a change to a helper of evolve, snapshots are reported and no longer used`, async () => {
+    const withFactor = (factor: number) =>
+      createAccount({
+        evolve: (state, event) =>
+          event.type === 'deposited' ? { ...state, cents: state.cents + factor } : state,
+      })
+    const [before, after] = [withFactor(1), withFactor(2)]
+    await using rig = await StreamRig.open(engine, { stream: before })
+    for (const id of ['a', 'b'])
+      await rig.run(({ streams }) => streams.append(before, id, deposits(id, 6), ANY))
+
+    await rig.deploy('bank', { stream: after })
+
+    for (const id of ['a', 'a', 'b']) {
+      assert.equal((await rig.ask(({ streams }) => streams.read(after, id))).state.cents, 12)
+      assert.equal((await rig.run(({ streams }) => streams.load(after, id))).state.cents, 12)
+    }
+    const errors = rig.telemetry.flatMap((each) => (each.type === 'error' ? [each.error] : []))
+    assert.equal(errors.length, 1)
+    assert.match(String(errors[0]), /differs from its events/)
+    // A correct snapshot would hide the others from the next process.
+    const stored = `select state::jsonb ->> 'cents' from hf.stream_snapshot`
+    assert.deepEqual(await rig.column('bank', stored), ['6', '6'])
   })
 
   test(`${engine.name}: a state that its schema would change is not stored`, async () => {

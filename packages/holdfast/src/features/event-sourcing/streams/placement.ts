@@ -9,7 +9,10 @@ import { HoldfastError } from '../../../base/errors/index.ts'
 import type { StreamKey } from './stored-event.ts'
 
 /** The part of a service's context that decides which streams an operation may use. */
-export type StreamScope = Pick<ServiceContext, 'service' | 'database' | 'shards' | 'bucket'>
+export type StreamScope = Pick<
+  ServiceContext,
+  'service' | 'database' | 'shards' | 'bucket' | 'world' | 'onTelemetry'
+>
 
 /** Returns the shard key and the bucket of a stream. @throws HF_SHARD_KEY_INVALID (effect none) */
 export function placeStream(

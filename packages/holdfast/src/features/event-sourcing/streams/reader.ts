@@ -4,8 +4,8 @@
 import { InvalidTokenError } from '../../../base/errors/index.ts'
 import type { Stream, StreamState } from '../../../model/index.ts'
 import { checkInteger, checkOptions, keyOf } from './arguments.ts'
-import { fold } from './fold.ts'
 import type { StreamScope } from './placement.ts'
+import { foldAndCheck } from './snapshot-check.ts'
 import { PAGE_EVENTS_MAX, readPage, type StreamTransaction, VERSION_MAX } from './store.ts'
 import { decodeEvent, type StoredEvent, type StreamKey } from './stored-event.ts'
 
@@ -42,7 +42,7 @@ export class Reader {
     checkOptions(stream, options, ['version'])
     const { version: wanted = VERSION_MAX } = options
     const upTo = Math.min(checkInteger(stream, 'version', wanted), VERSION_MAX)
-    const { state, version } = await fold(this.#tx, key, { upTo })
+    const { state, version } = await foldAndCheck(this.#scope, this.#tx, key, { upTo })
     return { state, version }
   }
 

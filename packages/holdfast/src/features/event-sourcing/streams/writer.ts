@@ -22,10 +22,11 @@ import { createEventId } from '../../../execution/outbox/index.ts'
 import { currentContext, reportError } from '../../../telemetry/index.ts'
 import { checkInteger, checkOptions, invalidUse, keyOf } from './arguments.ts'
 import { redactStream } from './erase.ts'
-import { fold, type Folded } from './fold.ts'
+import type { Folded } from './fold.ts'
 import { type CheckedEvent, checkEvent, type UncheckedEvent } from './new-event.ts'
 import { formatPosition, orderingKeyOf } from './position.ts'
 import { Reader } from './reader.ts'
+import { foldAndCheck, hasStaleSnapshots } from './snapshot-check.ts'
 import { snapshotStatement } from './snapshot.ts'
 import {
   appendStatement,
@@ -207,7 +208,7 @@ export class Writer {
   async #load(key: StreamKey, { shouldSnapshot = false } = {}): Promise<Folded> {
     const isLocked = this.#findHeld(key) !== undefined
     if (isLocked) await this.flush()
-    const folded = await fold(this.#tx, key, { shouldLock: !isLocked })
+    const folded = await foldAndCheck(this.#context, this.#tx, key, { shouldLock: !isLocked })
     this.#remember(key, folded.version)
     const every = key.stream.snapshot?.every ?? Infinity
     if (shouldSnapshot || folded.eventsRead >= every) await this.#snapshot(key, folded)
@@ -225,6 +226,7 @@ export class Writer {
   }
 
   async #snapshot(key: StreamKey, folded: Folded): Promise<void> {
+    if (hasStaleSnapshots(this.#context, key.stream)) return
     const result = await snapshotStatement(key, folded)
     if (result instanceof HoldfastError) this.#reportNoSnapshot(key, result)
     else await this.#tx.frameworkQueryAll([result])
