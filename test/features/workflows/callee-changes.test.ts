@@ -39,6 +39,7 @@ interface Variant {
   readonly hasPrincipal?: boolean
   readonly key?: (input: { readonly cents: number }) => string
   readonly isPivot?: boolean
+  readonly output?: z.ZodType
   /** The run waits after its call until a release sets this. */
   readonly aborts?: boolean
 }
@@ -48,12 +49,14 @@ interface Release {
   readonly services: readonly [Service, Service]
 }
 
-function release({ hasNoMemo, hasPrincipal, key, isPivot, aborts }: Variant): Release {
+function release({ hasNoMemo, hasPrincipal, key, isPivot, output, aborts }: Variant): Release {
   // The workflow's code is shared by both schemas, and the narrower one drops `memo`.
   const input = hasNoMemo === true ? (Hold.omit({ memo: true }) as unknown as typeof Hold) : Hold
+  // The workflow's code does not use the output, so its type is left out.
+  const outputs = (output === undefined ? {} : { output }) as object
   const hold =
     key === undefined
-      ? command({ input, idempotencyKey: 'from-caller' })
+      ? command({ input, idempotencyKey: 'from-caller', ...outputs })
       : command({ input, idempotencyKey: key, idempotencyScope: 'principal' })
   const operations = { hold, unhold: compensation('hold') }
   // The handlers do not use the principal, so both variants can share one type.
@@ -85,7 +88,14 @@ function release({ hasNoMemo, hasPrincipal, key, isPivot, aborts }: Variant): Re
     },
   })
   const callee = service(wallet, database, {
-    handlers: { hold: ({ tx }) => log(tx, 'hold'), unhold: ({ tx }) => log(tx, 'unhold') },
+    handlers: {
+      hold: async ({ tx }) => {
+        await log(tx, 'hold')
+        // As above.
+        return (output && { id: 'h1' }) as undefined
+      },
+      unhold: ({ tx }) => log(tx, 'unhold'),
+    },
   })
   const caller = service(shop, database, { uses: [funds], workflows: [buy], handlers: {} })
   return { buy, services: [callee, caller] }
@@ -176,6 +186,12 @@ class Deployment implements AsyncDisposable {
     })
   }
 
+  async untilStuck(): Promise<string> {
+    const buy = this.#buy
+    assert.ok(buy)
+    return eventually(async () => (await this.#workflows.get(buy, '1'))?.stuckReason ?? undefined)
+  }
+
   /** Sends a request with the key `k` to `wallet`, as `shop`. */
   async send(operation: string, cents: number, headers: object = {}): Promise<WireResponse> {
     return this.#callee.handle({
@@ -247,6 +263,33 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
         assert.deepEqual(await deployment.lines(), ['hold'])
       })
     }
+
+    test("a run is parked until the operation's output schema accepts its saved output", async () => {
+      const Held = z.object({ id: z.string() })
+      await using deployment = await Deployment.open(engine, { output: Held })
+      await deployment.start()
+      await deployment.untilHeld()
+
+      await deployment.deploy({ output: Held.extend({ fee: z.int() }) })
+      assert.match(
+        await deployment.untilStuck(),
+        /does not match the output of wallet\.hold: .*fee/,
+      )
+
+      await deployment.deploy({ output: Held.extend({ fee: z.int().default(0) }), aborts: true })
+      assert.equal((await deployment.ending()).status, 'compensated')
+    })
+
+    test('a saved output that its schema has transformed is not parsed again', async () => {
+      const output = z.object({ id: z.string() }).transform(({ id }) => id.length)
+      await using deployment = await Deployment.open(engine, { output })
+      await deployment.start()
+      await deployment.untilHeld()
+
+      await deployment.deploy({ output, aborts: true })
+
+      assert.equal((await deployment.ending()).status, 'compensated')
+    })
 
     test('a run is stuck if the compensation of a successful call undoes nothing', async () => {
       await using deployment = await Deployment.open(engine, { key: byCents })

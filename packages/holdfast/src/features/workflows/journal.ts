@@ -72,6 +72,8 @@ export interface Entry extends Sent {
   readonly isInFlight?: boolean | undefined
   /** The text from `encodeResult`, once the step has succeeded. */
   readonly output?: string | undefined
+  /** True if a call's output is not a valid input of its own schema, which therefore cannot check it. */
+  readonly isTransformed?: boolean | undefined
   /** Set once the step has failed for good. A call can still turn out to have an `output`. */
   readonly failure?: StoredFailure | undefined
   /** The order in which the function received the outcomes. Missing until it has received this one. */

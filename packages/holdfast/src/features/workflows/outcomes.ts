@@ -27,6 +27,7 @@ export type StepOutcome =
   | {
       readonly kind: 'ok'
       readonly output: string
+      readonly isTransformed?: boolean
       readonly undone?: boolean | undefined
       readonly children?: Children
       /** The number of chunks that it has written to the output stream. */
@@ -73,7 +74,7 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
       if (outcome.chunks) journal.writtenChunks.set(entry.name, outcome.chunks)
       return isCompensation
         ? recordCompensation(journal, entry, ended, outcome.undone)
-        : recordSuccess(journal, entry, ended, outcome.output)
+        : recordSuccess(journal, entry, ended, outcome)
     case 'refused':
       return recordRefusal(journal, entry, ended, outcome)
     case 'error':
@@ -119,11 +120,17 @@ function recordSuccess(
   journal: Journal,
   entry: Entry,
   { atMs }: EndedAction,
-  output: string,
+  { output, isTransformed }: Pick<Entry, 'output' | 'isTransformed'>,
 ): void {
   const mayHaveEffect =
     entry.mayHaveEffect ?? (entry.kind !== 'call' || entry.sentAtMs !== undefined)
-  const ended = journal.set(entry, { output, mayHaveEffect, endedAtMs: atMs, setback: undefined })
+  const ended = journal.set(entry, {
+    output,
+    ...(isTransformed && { isTransformed }),
+    mayHaveEffect,
+    endedAtMs: atMs,
+    setback: undefined,
+  })
   if (entry.isPivot === true) journal.setHeader({ pivot: 'passed' })
   journal.notices.push({ change: 'step-completed', entry: ended })
 }

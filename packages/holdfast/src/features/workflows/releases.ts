@@ -155,9 +155,10 @@ async function findProblem(
     journal,
   )
   replay.checkEventTypes(run.eventTypes)
-  for (const { name: step, output } of journal.entries) {
+  for (const { name: step, output, isTransformed } of journal.entries) {
     const request = replay.requests.get(step)
-    if (output && request && 'work' in request && !request.result && unchecked.size < STEPS_MAX)
+    const hasNoSchema = request && 'work' in request && !request.result
+    if (output && (hasNoSchema || isTransformed) && unchecked.size < STEPS_MAX)
       unchecked.add(`${name}.${step.split(':', 1).join()}`)
   }
   // A compensation needs only the steps that the run has.
@@ -173,7 +174,7 @@ function hashOf({ workflows }: Service): string {
 
 /** Tells an operator what to do about `uncheckedSteps`. */
 export function describeUncheckedSteps(steps: readonly string[]): string {
-  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. Give those steps a \`result\` schema`
+  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. Give those steps a \`result\` schema, or those calls an output without a transform`
 }
 
 async function hasStartedBefore(database: Database, service: Service): Promise<boolean> {

@@ -20,6 +20,7 @@ import {
   type Principal,
   Refused,
   type Service,
+  voidSchema,
   type Workflow,
 } from '../../model/index.ts'
 import { validate } from '../../model/serialization/index.ts'
@@ -27,6 +28,7 @@ import { currentContext, runInContext, type WorkflowScope } from '../../telemetr
 import { decodeValue } from '../jobs/index.ts'
 import { type Entry, type Journal, mayNeedUndo, ON_COMPENSATED } from './journal.ts'
 import {
+  type CallRequest,
   type FunctionRequest,
   type Options,
   type Request,
@@ -214,7 +216,7 @@ export class Replay {
   }
 
   /** Returns a new copy of a step's result. @throws if this release's schema does not accept it. */
-  async outputOf({ name, output }: Entry): Promise<unknown> {
+  async outputOf({ name, output, isTransformed, assumed }: Entry): Promise<unknown> {
     const request = this.requests.get(name)
     if (request?.kind === 'child' && request.workflow === undefined)
       return decodeValue(request.job, 'result', output || null)
@@ -222,6 +224,8 @@ export class Replay {
     if (request?.kind === 'wait' && value !== undefined)
       // `Planner` has stored an event.
       return parseEvent(this.#source.workflow, value as StoredEvent)
+    if (request?.kind === 'call' && isTransformed !== true && assumed !== 'succeeded')
+      return parseOutput(request, value)
     if (request === undefined || !('result' in request) || request.result === undefined)
       return value
     const { issues } = await validate(request.result, decodeResult(output))
@@ -426,4 +430,15 @@ export async function parseEvent(
   const json: unknown = JSON.parse(payload)
   const parsed = await workflowValues.parseStored(declared.payload, declared, json, version, what)
   return { type, payload: parsed }
+}
+
+/** Parses a saved output as if the callee had sent it now, so that new defaults apply. */
+async function parseOutput({ operation, target }: CallRequest, value: unknown): Promise<unknown> {
+  const { output: schema } = operation.operation
+  if (schema === voidSchema) return undefined
+  const parsed = await validate(schema, value)
+  if (parsed.issues === undefined) return parsed.value
+  throw workflowValues.invalidValue(
+    `its stored result does not match the output of ${target}: ${describeIssues(parsed.issues)}. Let the schema accept it, for example with a default`,
+  )
 }

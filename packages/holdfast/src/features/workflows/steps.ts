@@ -5,11 +5,13 @@
  *   A1. Every attempt has the same idempotency key, and a call the same JSON, in every process.
  *   A2. A key depends on no position and on no ID that a restore can change.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { toSchemaInput } from '../../model/serialization/index.ts'
+import type { Schema } from '../../model/index.ts'
+import { toSchemaInput, validate } from '../../model/serialization/index.ts'
 import { unwrapOverride } from '../../policy/index.ts'
 import {
   type CallFactory,
@@ -23,7 +25,7 @@ import { deriveKey, HANDOVER_MS, isFenced, ObservedSignal } from '../jobs/index.
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
 import type { CallRequest, FunctionRequest } from './requests.ts'
-import { describeProblem, encodeResult } from './values.ts'
+import { decodeResult, describeProblem, encodeResult } from './values.ts'
 
 /** What the steps of one attempt of a run share. */
 export interface StepEnvironment {
@@ -121,7 +123,7 @@ export class StepAttempt {
     if (outcome.kind === 'ok')
       return isCompensation
         ? { kind: 'ok', output: '', undone: outcome.undone }
-        : toSuccess(outcome.value)
+        : toCallSuccess(operation.output, outcome.value)
     // The data is informative. If it cannot be stored, the run must still be compensated.
     const data = toSuccess(outcome.refusal.data)
     return {
@@ -219,4 +221,13 @@ function toSuccess(value: unknown): StepOutcome {
     const message = `${describeProblem(error)}. The step has run, so record that with \`holdfast workflows retry --assume succeeded\``
     return { kind: 'mistake', message }
   }
+}
+
+/** The output has been parsed, so a replay can parse it again only if that changes nothing. */
+async function toCallSuccess(schema: Schema, value: unknown): Promise<StepOutcome> {
+  const outcome = toSuccess(value)
+  if (outcome.kind !== 'ok') return outcome
+  const again = await validate(schema, decodeResult(outcome.output))
+  const isSame = !again.issues && isDeepStrictEqual(again.value, decodeResult(outcome.output))
+  return isSame ? outcome : { ...outcome, isTransformed: true }
 }
