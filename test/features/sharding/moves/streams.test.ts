@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { buildAuditInsert } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
 import {
   forgetProjection,
@@ -181,6 +182,20 @@ test('streams from before sharding get their bucket, and move', async () => {
   await deposit(rig, [1, 2])
   assert.equal(await rig.call('projected', { owner: rig.ownerIn(1) }), 6)
   await assertExact(rig)
+})
+
+test('a skipped dead letter from before sharding moves with its stream, where an erasure finds it', async () => {
+  await using rig = await open()
+  await deposit(rig, [1, 2])
+  const letters = `(select -1 as bucket, 'wallets>audit' as edge, id, stream_id as key, '{}'::jsonb as headers, payload
+    from hf.stream_event) as letter`
+  await rig.column('a', buildAuditInsert(letters, ["'skip'", "'operator'", "''"]))
+
+  await rig.move({ buckets: [1], to: 'b', method: 'held' })
+
+  const owners = `select response::jsonb #>> '{payload,owner}' from hf.inbox where state = 'dead'`
+  assert.deepEqual(await rig.column('a', owners), [rig.ownerIn(2)])
+  assert.deepEqual(await rig.column('b', owners), [rig.ownerIn(1)])
 })
 
 test('V4: the verification holds a lagging projection back instead of waiting for it', async () => {
