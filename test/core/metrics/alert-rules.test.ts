@@ -11,6 +11,7 @@ import {
   type ObjectiveSample,
 } from '../../../packages/dev/src/slo/index.ts'
 import { select } from '../../../packages/dev/src/slo/promql.ts'
+import { shardedShop } from '../../support/kafka-shop/sharded/system.ts'
 import { runCli } from '../../support/command-line.ts'
 import { promtool } from '../../support/prometheus-server.ts'
 import { mirror } from '../../support/reconciliation/system.ts'
@@ -181,6 +182,37 @@ test('unrepaired drift and a reconciliation that no longer completes open a tick
   }))
 
   await testRules(1, series, checks, generateAlertRules(mirror))
+})
+
+test('a shard move that stays interrupted opens a ticket', async () => {
+  const labels = { system: shardedShop.name, service: 'ledger' }
+  const series = [
+    { series: select('shardMoves', { ...labels, state: 'running' }), values: '1x15' },
+    { series: select('shardMoves', { ...labels, state: 'interrupted' }), values: '0 0 1x12 0' },
+  ]
+  const checks = Object.entries({ '11m': 0, '12m': 1, '15m': 0 }).map(([time, value]) => ({
+    expr: 'count(ALERTS{alertstate="firing", alertname="HoldfastMoveInterrupted"}) or vector(0)',
+    eval_time: time,
+    exp_samples: [{ labels: '{}', value }],
+  }))
+
+  await testRules(1, series, checks, generateAlertRules(shardedShop))
+})
+
+test('a lag objective pages if its consumer is down, although the producer has nothing overdue', async () => {
+  const labels = { system: 'notebook', service: 'notes' }
+  const series = [
+    { series: select('overdue', { ...labels, objective: LAG }), values: '0x15' },
+    { series: select('databaseUp', labels), values: '1x15' },
+    { series: select('databaseUp', { ...labels, service: 'archive' }), values: '1x5' },
+  ]
+  const checks = Object.entries({ '5m': 0, '15m': 1 }).map(([time, value]) => ({
+    expr: `count(ALERTS{alertname="HoldfastObjectiveNoData", holdfast_objective="${LAG}"}) or vector(0)`,
+    eval_time: time,
+    exp_samples: [{ labels: '{}', value }],
+  }))
+
+  await testRules(1, series, checks)
 })
 
 test('two objectives of one operation do not produce duplicate rules', async () => {

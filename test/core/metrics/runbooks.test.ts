@@ -13,6 +13,7 @@ import {
 } from '../../../packages/holdfast/src/host/metrics/definitions.ts'
 import { read } from '../../architecture/source.ts'
 import { anchorsOf, blocksOf, sectionsOf } from '../../repository/docs/page.ts'
+import { shardedShop } from '../../support/kafka-shop/sharded/system.ts'
 import { promtool } from '../../support/prometheus-server.ts'
 import { mirror } from '../../support/reconciliation/system.ts'
 import { notebook } from './notes.ts'
@@ -29,7 +30,7 @@ const queries = read('docs/**/*.md')
 
 test('every alert names the runbook that describes it', () => {
   const sections = [...sectionsOf(readFileSync('docs/operate/runbooks.md', 'utf8'))]
-  const alerts = [notebook, mirror]
+  const alerts = [notebook, mirror, shardedShop]
     .flatMap((system): readonly { rules: Rule[] }[] => parse(generateAlertRules(system)).groups)
     .flatMap(({ rules }) => rules.filter(({ alert }) => alert !== undefined))
 

@@ -31,6 +31,7 @@ export function generateAlertRules(system: System): string {
       ...operationAlerts(system.name),
       ...jobAlerts(system.name),
       ...reconciliationAlerts(system),
+      ...(system.services.some(({ db }) => db.sharding) ? [moveAlert(system.name)] : []),
     ],
   }
   const lines = Object.entries(groups)
@@ -210,6 +211,22 @@ function operationAlerts(system: string): readonly Rule[] {
       },
     },
   ]
+}
+
+function moveAlert(system: string): Rule {
+  const interrupted = select('shardMoves', { system, state: 'interrupted' })
+  return {
+    alert: 'HoldfastMoveInterrupted',
+    expr: `${aggregate('max', ['system', 'service'], interrupted)} > 0`,
+    for: '10m',
+    labels: { severity: 'ticket' },
+    annotations: {
+      summary: `{{ $labels.${prometheusLabel('service')} }} has an interrupted shard move`,
+      description:
+        'Its second copy of the rows keeps data that has been erased or deleted since. Run `holdfast shards status` to see it.',
+      runbook: runbook('a-shard-move-is-interrupted'),
+    },
+  }
 }
 
 function reconciliationAlerts({ name: system, services }: System): readonly Rule[] {
