@@ -687,6 +687,23 @@ test('TLS and SCRAM work with the documented ACLs, on topics that were created i
   assert.deepEqual(await shop.seen(2), { a: [1], b: [1] })
 })
 
+test('a second deployment with the same name is refused by the group, and takes no partitions', async () => {
+  await using shop = await deploy('twins', 2)
+  await using twin = await Deployment.create('twins', cluster.url)
+  await write(shop, 'a', [1])
+  await shop.start('ledger')
+  await shop.seen(1)
+
+  const refused = await twin.start('ledger')
+
+  await twin.waitForError(/HF_BROKER_MISCONFIGURED.*twins\.in/)
+  await waitForHealth(refused, 'HF_BROKER_MISCONFIGURED')
+  await write(shop, 'a', [2])
+  await write(shop, 'b', [1], 1)
+  assert.deepEqual(await shop.seen(3), { a: [1, 2], b: [1] })
+  assert.equal(await twin.count(), 0)
+})
+
 test('without Kafka, a service starts and commits, health says why, and it recovers (platformatic#206)', async () => {
   await using shop = await deploy('outage')
   const [server] = cluster.servers

@@ -127,6 +127,8 @@ const FIXES = {
     'Set `?mechanism=` in the Kafka URL to one that the cluster has enabled.',
   TOPIC_AUTHORIZATION_FAILED: ACL_FIX,
   GROUP_AUTHORIZATION_FAILED: ACL_FIX,
+  INCONSISTENT_GROUP_PROTOCOL:
+    'An instance with another database consumes this topic in the same group. Give each deployment its own system name or `prefix`.',
   POLICY_VIOLATION: 'Create the topic in advance, with settings that the cluster allows.',
   INVALID_REPLICATION_FACTOR:
     'Add brokers, or lower HOLDFAST_KAFKA_REPLICAS. A single broker needs 1.',

@@ -50,6 +50,8 @@ export class TopicConsumer {
   #partitions = 0
   /** The number of partitions when the member joined, or 0 if it has to join. */
   #joinedWith = 0
+  /** It names the database. Kafka refuses a member with another protocol, which would take partitions away. */
+  #protocol = ''
 
   constructor(options: Omit<ReaderOptions, 'positions' | 'consume'>) {
     const { context, settings, topic } = options
@@ -90,6 +92,8 @@ export class TopicConsumer {
     this.#deliver = deliver
     this.#loop.start(async () => {
       await this.prepare()
+      if (this.#joinedWith !== this.#partitions)
+        this.#protocol = `holdfast-${await this.#options.positions.readDatabaseIdentity()}`
       await this.#assign(await this.#member.run(async (member) => this.#join(member), JOIN_MS_MAX))
       await this.#recordEnds()
       await this.#member.run(async (member) => this.#commitOffsets(member), JOIN_MS_MAX)
@@ -161,7 +165,7 @@ export class TopicConsumer {
     if (this.#joinedWith !== this.#partitions) {
       this.#joinedWith = this.#partitions
       member.clearMetadata()
-      await member.joinGroup({})
+      await member.joinGroup({ protocols: [{ name: this.#protocol, version: 1 }] })
     }
     return (member.assignments ?? [])
       .flatMap(({ partitions }) => partitions)
