@@ -199,5 +199,11 @@ export function missingDatabaseError(
  */
 export function outbox<C extends Contract>(contract: C, system: System): Outbox<C> {
   const tracer = applicationTracer(contract['~contract'].name)
-  return outboxOf(contract, { system, tracer, world: { clock: nodeClock, random: nodeRandom } })
+  const write = ({ message }: { readonly message: string }): void => process.emitWarning(message)
+  return outboxOf(contract, {
+    system,
+    tracer,
+    logs: { level: 'warn', write },
+    world: { clock: nodeClock, random: nodeRandom },
+  })
 }

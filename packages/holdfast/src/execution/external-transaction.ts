@@ -18,7 +18,7 @@
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
-import { inFrameworkSchema } from '../db/index.ts'
+import { CURRENT_BUCKET, inFrameworkSchema, UNASSIGNED_BUCKET } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import {
   type Contract,
@@ -30,7 +30,8 @@ import {
   unchecked,
 } from '../model/index.ts'
 import { claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
-import type { Tracer } from '../telemetry/index.ts'
+import { reportOwnEvents } from './receipts.ts'
+import type { LogSink, Tracer } from '../telemetry/index.ts'
 import type { World } from '../base/world/index.ts'
 import { capture } from '../model/serialization/index.ts'
 import {
@@ -81,10 +82,12 @@ export function outboxOf<C extends Contract>(
     system,
     world,
     tracer,
+    logs,
   }: {
     readonly system: System
     readonly world: Pick<World, 'clock' | 'random'>
     readonly tracer?: Tracer
+    readonly logs?: LogSink
   },
 ): Outbox<C> {
   const { name, operations } = contract['~contract']
@@ -122,6 +125,7 @@ export function outboxOf<C extends Contract>(
       const emitted = createEmitter(contract, undefined, service.streams)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
+      reportOwnEvents({ service, system, world, logs }, pendingEvents)
       await gauge.measureInTransaction(executor)
       const flushed = await writeEvents(serviceContext, executor, pendingEvents)
       if (nextNotification.hasPassed()) {
@@ -165,6 +169,7 @@ const ANY_JSON = unchecked()
  * transaction.
  *
  * @throws HF_IDEMPOTENCY_KEY_CANCELLED (effect none) if the key was canceled.
+ * @throws HF_CONFIG_INVALID (effect none) on a shard, unless Holdfast has routed the transaction.
  * @throws HF_HANDLER_FAILED (effect none) if a replay could not return the same value, such as a
  *   `Date`.
  */
@@ -173,7 +178,7 @@ export async function runOnce<T>(
   key: string,
   work: () => Promise<T>,
 ): Promise<OnceResult<T>> {
-  const framework = inFrameworkSchema(executor)
+  const framework = await openInbox(executor)
   const keyClaim = { scope: SCOPE, id: key }
   if (await claim(framework, keyClaim)) {
     const value = await work()
@@ -206,10 +211,23 @@ export async function runOnce<T>(
  * false and changes nothing if the work has already completed.
  */
 export async function cancelKey(executor: SqlExecutor, key: string): Promise<boolean> {
-  const framework = inFrameworkSchema(executor)
+  const framework = await openInbox(executor)
   const keyClaim = { scope: SCOPE, id: key }
   return (
     (await insertTombstone(framework, keyClaim)) ||
     (await findVisibleRecord(framework, keyClaim))?.state === 'cancelled'
   )
+}
+
+const IS_UNROUTED = `select 1 as found where hf.is_shard() and ${CURRENT_BUCKET} = ${UNASSIGNED_BUCKET}`
+
+/** Another shard would not know the key, and a move could lose the work. */
+async function openInbox(executor: SqlExecutor): Promise<SqlExecutor> {
+  const framework = inFrameworkSchema(executor)
+  if ((await framework.query(IS_UNROUTED, [])).rows.length === 0) return framework
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      'this database is a shard, so `runOnce` and `cancelKey` cannot be used in your own transaction',
+    fix: 'Move the transaction into a command with an idempotency key, which Holdfast routes and fences.',
+  })
 }

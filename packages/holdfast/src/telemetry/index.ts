@@ -47,6 +47,6 @@ export {
   type SpanOutput,
 } from './local-tracer.ts'
 export { redactMessage, redactText, SECRET_NAME } from './redact.ts'
-export { createLogger, LOG_LEVELS, type LogSink } from './logger.ts'
+export { createLogger, LOG_LEVELS, type LogSink, type LogSource } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'
 export { reportError } from './report-error.ts'

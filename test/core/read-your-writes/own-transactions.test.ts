@@ -1,0 +1,26 @@
+/**
+ * Tests the warning about an event of the application's own transaction, for which no client gets a receipt.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { outbox } from 'holdfast/node'
+import { articles, buildBlog } from '../../support/read-model/system.ts'
+
+// The warning precedes the first statement.
+const noDatabase = { query: () => Promise.reject(new Error('no database')) }
+
+test('an outbox warns once about an event that a read-your-writes query cannot wait for', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+  const emitTwice = async (freshness: 'primary' | 'read-your-writes'): Promise<void> => {
+    const events = outbox(articles, buildBlog({ freshness }).backend)
+    for (const name of ['a', 'b'])
+      await assert.rejects(events.posted(noDatabase, { name }), /no database/)
+  }
+
+  await emitTwice('primary')
+  assert.equal(warn.mock.callCount(), 0)
+  await emitTwice('read-your-writes')
+
+  assert.equal(warn.mock.callCount(), 1)
+  assert.match(String(warn.mock.calls[0]?.arguments[0]), /own transaction emits articles\.posted/)
+})
