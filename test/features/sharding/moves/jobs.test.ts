@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, job, service, sql, system } from 'holdfast'
+import { command, contract, job, service, sql, type SqlExecutor, system } from 'holdfast'
+import { cancelKey, runOnce } from 'holdfast/node'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import { assertCovered } from '../../../conformance/work-queue/rig.ts'
@@ -106,3 +107,41 @@ for (const method of ['held', 'logical'] as const)
     await until('b', 'completed,completed')
     assert.equal(runs, 3)
   })
+
+test('a release whose shardBy gives a waiting job another bucket reports that', async () => {
+  await using rig = await openOnServers(2, {
+    declare: (shards) => declare(shards, async () => assert.fail()),
+  })
+  const reports = () => rig.errors.map(String).filter((each) => each.includes('`shardBy`'))
+  await rig.call('sweep', { owner: rig.ownerIn(1) })
+  await eventually(
+    async () => (await rig.column('a', 'select status from hf.job'))[0] === 'scheduled',
+  )
+  await rig.restart()
+  assert.deepEqual(reports(), [])
+
+  await rig.column('a', 'update hf.job set bucket = 2')
+  await rig.restart()
+
+  assert.match(reports().join(), /'sweep' has waiting work in bucket 2, .* a key of bucket 1/)
+})
+
+test('on a shard, runOnce and cancelKey need a transaction that has a bucket', async () => {
+  await using rig = await openOnServers(2, { declare })
+  const inTransaction = (work: (tx: SqlExecutor) => Promise<unknown>) =>
+    rig.shard('a').transaction({ timeoutMs: 60_000 }, work)
+  const refusal = { code: 'HF_CONFIG_INVALID', message: /is a shard/ }
+
+  await assert.rejects(
+    inTransaction((tx) => runOnce(tx, 'k', async () => 1)),
+    refusal,
+  )
+  await assert.rejects(
+    inTransaction((tx) => cancelKey(tx, 'k')),
+    refusal,
+  )
+  await inTransaction(async (tx) => {
+    await tx.query('select hf.enter_bucket(1)')
+    assert.deepEqual(await runOnce(tx, 'k', async () => 1), { value: 1, isReplayed: false })
+  })
+})

@@ -78,6 +78,8 @@ export class MoveRig implements AsyncDisposable {
   aroundDelivery = <T>(deliver: () => Promise<T>): Promise<T> => deliver()
   /** The response that each acknowledged deposit has received, by request. */
   readonly acknowledged = new Map<string, { readonly owner: string; readonly balance: number }>()
+  /** The errors that the services have reported. */
+  readonly errors: unknown[] = []
   readonly #pools: ReadonlyMap<string, RigDatabase>
   readonly #auditPool: RigDatabase
   readonly #hosts: ServiceHost[] = []
@@ -133,7 +135,7 @@ export class MoveRig implements AsyncDisposable {
       migrations: [{ number: 1, name: 'tables', sql: tables }],
       resolve: (target) => `http://${target}:1`,
       access: 'audit',
-      onTelemetry: () => {},
+      onTelemetry: (each) => void (each.type === 'error' && this.errors.push(each.error)),
     })
     this.#hosts.push(host)
     await host.start()

@@ -3,9 +3,11 @@
  */
 import type { Feature } from '../../host/index.ts'
 import { IS_USED } from '../usage/usage.ts'
+import { reportError } from '../../telemetry/index.ts'
 import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
 import {
+  findMisplacedJob,
   MOVED_FEATURES,
   verifyShardTables,
   verifyStreamBuckets,
@@ -37,10 +39,12 @@ export const shardingFeature: Feature = {
     const { sharding } = options.service.db
     return sharding && new ShardedDatabases(options, sharding, createHost)
   },
-  attach: ({ service, database, shards, shard }) => ({
+  attach: ({ service, database, shards, shard, onTelemetry }) => ({
     async afterMigrations({ newer }) {
       if (shards === undefined) return verifyUnsharded(service, database)
       await verifyShardTables(service, database, { hasNewerMigrations: newer.length > 0 })
+      const misplaced = await findMisplacedJob({ service, database })
+      if (misplaced !== undefined) reportError({ service, onTelemetry }, 'sharding', misplaced)
       return verifyStreamBuckets(service, database)
     },
     async measure(timeoutMs) {

@@ -36,6 +36,7 @@ export {
 } from './table-check.ts'
 export {
   assignBuckets,
+  findMisplacedJob,
   findUnassignedProblems,
   prepareUnassignedRows,
   syncUnassignedInbox,

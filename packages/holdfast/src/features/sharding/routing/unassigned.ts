@@ -198,6 +198,34 @@ async function assignJobs(
   }
 }
 
+// A child job follows its parent, and a later cycle of a run has another input than the one that placed it.
+const SAMPLE_JOBS = ['scheduled', 'ready']
+  .map(
+    (status) => `select sample.* from unnest($1::text[]) as declared(wanted), lateral (
+      select ${JOB_COLUMNS}, context->'principal' as principal from hf.job
+      where name = wanted and status = '${status}' and bucket >= 0 and parent is null
+        and checkpoint->'startedAtMs' is null limit 20) as sample`,
+  )
+  .join(' union all ')
+
+/** Checks a sample of the waiting jobs and runs, and returns an error if one of them now has another shard key. */
+export async function findMisplacedJob({ service, database }: Source): Promise<Error | undefined> {
+  const names = service.jobs.filter(({ shardBy }) => shardBy).map(({ name }) => name)
+  if (names.length === 0) return undefined
+  for (const row of (await database.query<JobRow>(SAMPLE_JOBS, [names])).rows) {
+    // A job whose input cannot be read is parked when it is claimed.
+    const placed = await bucketOfJob(service, { ...row, bucket: UNASSIGNED_BUCKET }, JOBS).catch(
+      () => row.bucket,
+    )
+    if (placed === row.bucket) continue
+    return new HoldfastError('HF_SHARD_MISMATCH', {
+      detail: `'${row.name}' has waiting work in bucket ${row.bucket}, but its \`shardBy\` now returns a key of bucket ${placed}. The work runs in its old bucket, where handlers with the new key do not find it`,
+      fix: 'Restore the previous `shardBy` until that work has finished.',
+    })
+  }
+  return undefined
+}
+
 /** Handlers find a run by its own shard key, so it cannot simply follow its parent, as a job does. */
 async function verifyParentBucket(service: Service, child: JobRow): Promise<void> {
   const { name, parent } = child
