@@ -292,3 +292,15 @@ test('workers get their roles and reach the callees, but receive no requests', (
     /unknown job/,
   )
 })
+
+test('Compose names the settings that it does not use', () => {
+  const orders = { poolSize: 3, cpu: '1', workers: { rest: { replicas: 2 } } }
+  const notesOf = (settings: object): string =>
+    generateCompose(market, settings, '.').notes.join('\n')
+
+  assert.match(
+    notesOf({ replicas: 3, environment: { A: 'b' }, services: { orders } }),
+    /not used: replicas, services\.orders\.cpu, services\.orders\.workers\.rest\.replicas\./,
+  )
+  assert.doesNotMatch(notesOf({ poolSize: 3 }), /not used/)
+})

@@ -82,13 +82,28 @@ export function generateCompose(
     secrets: { 'ca.crt': { file: `${CERTIFICATES}/ca.crt` }, ...Object.fromEntries(keys) },
   }
   const variables = new Set(['POSTGRES_PASSWORD', ...workloads.flatMap(({ secrets }) => secrets)])
+  const ignored = listIgnored(settings)
   return {
     files: { 'compose.yaml': headerFor('compose') + toYaml([document]) },
     notes: [
       `Before \`docker compose up\`, run \`holdfast export docker\` and \`holdfast certs\`, and set ${[...variables].join(', ')}.`,
       ...variableNotes(workloads),
+      ...(ignored.length === 0
+        ? []
+        : [`These settings apply only to Kubernetes, and were not used: ${ignored.join(', ')}.`]),
     ],
   }
+}
+
+const USED_SETTINGS = new Set(['entry', 'poolSize', 'environment', 'secrets', 'broker', 'jobs'])
+
+function listIgnored(settings: object, prefix = ''): readonly string[] {
+  return Object.entries(settings).flatMap(([key, value]) => {
+    if (key !== 'services' && key !== 'workers') return USED_SETTINGS.has(key) ? [] : [prefix + key]
+    return Object.entries<object>(value).flatMap(([name, each]) =>
+      listIgnored(each, `${prefix}${key}.${name}.`),
+    )
+  })
 }
 
 function migrationNameOf({ name }: Workload): string {
