@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, suite, test } from 'node:test'
 import { command, contract, query, service, sql, system } from 'holdfast'
+import { sharded } from 'holdfast/sharding'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
@@ -18,6 +19,7 @@ const wallets = contract(NAME, {
   deposit: command({ input: z.object({ id: z.int() }), idempotencyKey: ({ id }) => String(id) }),
 })
 
+const IGNORED = /policies are not applied/
 const AS_ACME = `select set_config('app.tenant', 'acme', true)`
 const database = sql({ migrations: new URL('./wallets/', import.meta.url) })
 
@@ -54,6 +56,21 @@ test('forced policies apply in a simulation with faults, but not to its invarian
 
   assertProtected(result, ['crash'])
   assert.deepEqual([...visible], ['acme'])
+  assert.ok(!result.engineLimits.some(({ reason }) => IGNORED.test(reason)))
+})
+
+test('the simulator and the kit say when they cannot apply forced policies', async (t) => {
+  const shardedDatabase = sharded(database, { tables: { wallet: 'tenant' } })
+  const bank = system('bank', {
+    services: [service(contract(NAME, {}), shardedDatabase, { shardBy: {}, handlers: {} })],
+  })
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+
+  const { engineLimits } = await simulate(bank, { seeds: 1, workload: async () => {} })
+  await using _ = await startTestSystem(bank)
+
+  assert.ok(engineLimits.some(({ subject, reason }) => subject === NAME && IGNORED.test(reason)))
+  assert.match(warn.mock.calls.map((each) => each.arguments[0]).join(), IGNORED)
 })
 
 suite("a test's database", async () => {

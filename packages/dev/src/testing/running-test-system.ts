@@ -50,6 +50,8 @@ export async function openTestSystem(
     await runs.stop()
     throw error
   })
+  for (const { subject, reason } of runs.current.limits)
+    process.emitWarning(`${subject}: ${reason}`)
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
   return {
     ...standaloneWork(system, async (service, work) => {

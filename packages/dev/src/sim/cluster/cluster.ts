@@ -18,6 +18,7 @@ import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { withWholeResponses } from './streamed-responses.ts'
 import { createTestIssuer } from '../../tokens/index.ts'
 import type { EngineLimits } from '../database/engine-limit.ts'
+import { FORCED_POLICIES_SQL } from '../database/roles.ts'
 import { FencingMonitor } from '../database/fencing-monitor.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
 import { never } from '../kernel/current-process.ts'
@@ -217,10 +218,25 @@ function addServers(
   }
   for (const feature of options.features) feature.addServers?.(prepared, { addServer, addProcess })
   const addedByFeature = servers.get(prepared.name)
-  if (addedByFeature !== undefined) return addedByFeature
+  if (addedByFeature !== undefined) return reportIgnoredPolicies(options, prepared, addedByFeature)
   const server = addServer(prepared)
   for (const feature of options.features) feature.attach?.(server)
-  if (canApplyPolicies(prepared, server)) server.applyForcedPolicies()
+  if (!canApplyPolicies(prepared, server)) return reportIgnoredPolicies(options, prepared, server)
+  server.applyForcedPolicies()
+  return server
+}
+
+/** With `tenancy`, handlers run as its role, to which the policies apply in any case. */
+function reportIgnoredPolicies(
+  { engineLimits }: ClusterOptions,
+  { users }: PreparedDatabase,
+  server: DatabaseServer,
+): DatabaseServer {
+  const reason =
+    'its row-level security policies are not applied, because it has no `tenancy`, and has shards, replicas or a program on its database'
+  for (const user of users)
+    if ('service' in user && !user.service.tenancy && server.peek(FORCED_POLICIES_SQL).length > 0)
+      engineLimits?.add({ subject: user.name, reason, isUnreliable: false })
   return server
 }
 

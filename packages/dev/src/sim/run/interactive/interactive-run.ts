@@ -31,6 +31,7 @@ import { BOOT_MS_MAX } from '../phases.ts'
 import { Scheduler } from '../../kernel/scheduler.ts'
 import { Trace } from '../../kernel/trace.ts'
 import { HandlerFailures } from '../../checks/verdict/handler-failures.ts'
+import { type EngineLimit, EngineLimits } from '../../database/engine-limit.ts'
 import { addStatementStack } from '../../database/statement-origin.ts'
 import {
   createWorkloadContext,
@@ -76,6 +77,8 @@ const POLL_US = 1_000
 export class InteractiveRun {
   readonly emitted: EmittedEvent[] = []
   readonly state: ReadState
+  /** What is known at the start to behave differently in production. */
+  readonly limits: readonly EngineLimit[]
   readonly #system: System
   readonly #scheduler = new Scheduler(SEED, new Trace({ keepSteps: false }))
   readonly #network: SimulatedNetwork
@@ -108,9 +111,11 @@ export class InteractiveRun {
       allow: options.allow,
       onViolation: (_kind, check, detail) => this.#fail(`expected that ${check}: ${detail}`),
     })
+    const engineLimits = new EngineLimits()
     this.#cluster = buildCluster({
       ...options,
       ...shared,
+      engineLimits,
       prepared,
       runningStubs,
       instances: Object.fromEntries(system.services.map(({ name }) => [name, 1])),
@@ -134,6 +139,7 @@ export class InteractiveRun {
       onCommit: ignore,
       onFencingViolation: ({ check, detail }) => this.#fail(`expected that ${check}: ${detail}`),
     })
+    this.limits = engineLimits.list
     this.#background = new BackgroundWork({
       system,
       scheduler,
