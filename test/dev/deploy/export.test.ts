@@ -293,10 +293,11 @@ test('workers get their roles and reach the callees, but receive no requests', (
   )
 })
 
+const notesOf = (settings: object): string =>
+  generateCompose(market, settings, '.').notes.join('\n')
+
 test('Compose names the settings that it does not use', () => {
   const orders = { poolSize: 3, cpu: '1', workers: { rest: { replicas: 2 } } }
-  const notesOf = (settings: object): string =>
-    generateCompose(market, settings, '.').notes.join('\n')
 
   assert.match(
     notesOf({ replicas: 3, environment: { A: 'b' }, services: { orders } }),

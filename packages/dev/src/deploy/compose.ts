@@ -82,15 +82,15 @@ export function generateCompose(
     secrets: { 'ca.crt': { file: `${CERTIFICATES}/ca.crt` }, ...Object.fromEntries(keys) },
   }
   const variables = new Set(['POSTGRES_PASSWORD', ...workloads.flatMap(({ secrets }) => secrets)])
-  const ignored = listIgnored(settings)
+  const ignored = listIgnored(settings).join(', ')
   return {
     files: { 'compose.yaml': headerFor('compose') + toYaml([document]) },
     notes: [
       `Before \`docker compose up\`, run \`holdfast export docker\` and \`holdfast certs\`, and set ${[...variables].join(', ')}.`,
       ...variableNotes(workloads),
-      ...(ignored.length === 0
-        ? []
-        : [`These settings apply only to Kubernetes, and were not used: ${ignored.join(', ')}.`]),
+      ...(ignored
+        ? [`These settings are only for Kubernetes, and were not used: ${ignored}.`]
+        : []),
     ],
   }
 }

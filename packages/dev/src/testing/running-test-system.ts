@@ -23,6 +23,7 @@ import {
   type InteractiveRun,
   InteractiveSystem,
   publishMessage,
+  warn,
 } from '../sim/index.ts'
 import { createTestIssuer } from '../tokens/index.ts'
 import { deliverEvent, toIncomingRequest } from './requests.ts'
@@ -50,8 +51,7 @@ export async function openTestSystem(
     await runs.stop()
     throw error
   })
-  for (const { subject, reason } of runs.current.limits)
-    process.emitWarning(`${subject}: ${reason}`)
+  for (const { subject, reason } of runs.current.limits) warn(`${subject}: ${reason}`)
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
   return {
     ...standaloneWork(system, async (service, work) => {
