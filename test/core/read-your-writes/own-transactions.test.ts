@@ -9,13 +9,14 @@ import { articles, buildBlog } from '../../support/read-model/system.ts'
 // The warning precedes the first statement.
 const noDatabase = { query: () => Promise.reject(new Error('no database')) }
 
+const emitTwice = async (freshness: 'primary' | 'read-your-writes'): Promise<void> => {
+  const events = outbox(articles, buildBlog({ freshness }).backend)
+  for (const name of ['a', 'b'])
+    await assert.rejects(events.posted(noDatabase, { name }), /no database/)
+}
+
 test('an outbox warns once about an event that a read-your-writes query cannot wait for', async (t) => {
   const warn = t.mock.method(process, 'emitWarning', () => {})
-  const emitTwice = async (freshness: 'primary' | 'read-your-writes'): Promise<void> => {
-    const events = outbox(articles, buildBlog({ freshness }).backend)
-    for (const name of ['a', 'b'])
-      await assert.rejects(events.posted(noDatabase, { name }), /no database/)
-  }
 
   await emitTwice('primary')
   assert.equal(warn.mock.callCount(), 0)

@@ -53,7 +53,7 @@ function release({ hasNoMemo, hasPrincipal, key, isPivot, output, aborts }: Vari
   // The workflow's code is shared by both schemas, and the narrower one drops `memo`.
   const input = hasNoMemo === true ? (Hold.omit({ memo: true }) as unknown as typeof Hold) : Hold
   // The workflow's code does not use the output, so its type is left out.
-  const outputs = (output === undefined ? {} : { output }) as object
+  const outputs: object = output === undefined ? {} : { output }
   const hold =
     key === undefined
       ? command({ input, idempotencyKey: 'from-caller', ...outputs })

@@ -7,6 +7,7 @@ import type { Config } from '../host/index.ts'
 import { type Outbox, outboxOf } from '../execution/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { type Contract, schemaNameOf, type Service, type System } from '../model/index.ts'
+import type { LogSink } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import {
   type Network,
@@ -199,11 +200,7 @@ export function missingDatabaseError(
  */
 export function outbox<C extends Contract>(contract: C, system: System): Outbox<C> {
   const tracer = applicationTracer(contract['~contract'].name)
-  const write = ({ message }: { readonly message: string }): void => process.emitWarning(message)
-  return outboxOf(contract, {
-    system,
-    tracer,
-    logs: { level: 'warn', write },
-    world: { clock: nodeClock, random: nodeRandom },
-  })
+  const logs: LogSink = { level: 'warn', write: ({ message }) => process.emitWarning(message) }
+  const world = { clock: nodeClock, random: nodeRandom }
+  return outboxOf(contract, { system, tracer, logs, world })
 }

@@ -30,7 +30,7 @@ import {
   unchecked,
 } from '../model/index.ts'
 import { claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
-import { reportOwnEvents } from './receipts.ts'
+import { reportUnawaitableEvents } from './receipts.ts'
 import type { LogSink, Tracer } from '../telemetry/index.ts'
 import type { World } from '../base/world/index.ts'
 import { capture } from '../model/serialization/index.ts'
@@ -112,6 +112,7 @@ export function outboxOf<C extends Contract>(
     world,
     database,
     tracer,
+    logs,
     onTelemetry: () => {},
     wake: () => {},
   }
@@ -125,7 +126,7 @@ export function outboxOf<C extends Contract>(
       const emitted = createEmitter(contract, undefined, service.streams)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
-      reportOwnEvents({ service, system, world, logs }, pendingEvents)
+      reportUnawaitableEvents(serviceContext, pendingEvents, 'Your own transaction')
       await gauge.measureInTransaction(executor)
       const flushed = await writeEvents(serviceContext, executor, pendingEvents)
       if (nextNotification.hasPassed()) {

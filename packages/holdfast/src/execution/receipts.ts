@@ -49,34 +49,17 @@ export function usesReceipts(system: System): boolean {
 
 const reported = new WeakMap<System, Set<string>>()
 
-type Emitter = LogSource & Pick<ServiceContext, 'system'>
-
-/** Warns once about each awaited event that a subscription emits, because no caller can get its receipt. */
-export function reportChainedEvents(context: Emitter, changes: readonly OutboxChange[]): void {
-  reportWithoutReceipt(
-    context,
-    changes,
-    'A subscription',
-    (target) => `let ${target} subscribe to the event of their command`,
-  )
-}
-
-/** Like `reportChainedEvents`, for the events of an application's own transaction. */
-export function reportOwnEvents(context: Emitter, changes: readonly OutboxChange[]): void {
-  reportWithoutReceipt(context, changes, 'Your own transaction', () => 'emit it from a command')
-}
-
-function reportWithoutReceipt(
-  context: Emitter,
+/** Warns once about each awaited event of a subscription or an application's transaction, for which no caller gets a receipt. */
+export function reportUnawaitableEvents(
+  context: LogSource & Pick<ServiceContext, 'system'>,
   changes: readonly OutboxChange[],
-  emitter: string,
-  fix: (target: string) => string,
+  emitter: 'A subscription' | 'Your own transaction' = 'A subscription',
 ): void {
   const { service, system } = context
   for (const { source, target, events } of changes.length === 0 ? [] : awaitedEdgesOf(system))
     for (const change of source === service.name ? changes : []) {
       if ('removedFrom' in change || !events.includes(change.event)) continue
-      const message = `${emitter} emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, ${fix(target)}`
+      const message = `${emitter} emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
       const known = reported.get(system) ?? new Set()
       if (!known.has(message)) createLogger(context).warn(message)
       reported.set(system, known.add(message))

@@ -31,6 +31,11 @@ const read =
   (id: string, version?: number) =>
   ({ streams }: { readonly streams: StreamReader }) =>
     streams.read(account, id, { version })
+const withFactor = (factor: number) =>
+  createAccount({
+    evolve: (state, event) =>
+      event.type === 'deposited' ? { ...state, cents: state.cents + factor } : state,
+  })
 
 for (const engine of engines) {
   test(`${engine.name}: a stale expected version is rejected and changes nothing`, async () => {
@@ -177,11 +182,6 @@ for (const engine of engines) {
   })
 
   test(`${engine.name}: after a change to a helper of evolve, snapshots are reported and no longer used`, async () => {
-    const withFactor = (factor: number) =>
-      createAccount({
-        evolve: (state, event) =>
-          event.type === 'deposited' ? { ...state, cents: state.cents + factor } : state,
-      })
     const [before, after] = [withFactor(1), withFactor(2)]
     await using rig = await StreamRig.open(engine, { stream: before })
     for (const id of ['a', 'b'])
