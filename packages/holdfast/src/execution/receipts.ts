@@ -3,7 +3,7 @@
  */
 import { readerSuffix, toPlaceholder } from '../db/positions/index.ts'
 import { awaitsEvents, type EventEdge, type System } from '../model/index.ts'
-import { createLogger } from '../telemetry/index.ts'
+import { createLogger, type LogSource } from '../telemetry/index.ts'
 import type { ServiceContext } from './context/index.ts'
 import { inboxId } from './inbox-id.ts'
 import { createEventId, type OutboxChange } from './outbox/index.ts'
@@ -49,16 +49,17 @@ export function usesReceipts(system: System): boolean {
 
 const reported = new WeakMap<System, Set<string>>()
 
-/** Warns once about each awaited event that a subscription emits, because no caller can get its receipt. */
-export function reportChainedEvents(
-  context: ServiceContext,
+/** Warns once about each awaited event of a subscription or an application's transaction, for which no caller gets a receipt. */
+export function reportUnawaitableEvents(
+  context: LogSource & Pick<ServiceContext, 'system'>,
   changes: readonly OutboxChange[],
+  emitter: 'A subscription' | 'Your own transaction' = 'A subscription',
 ): void {
   const { service, system } = context
   for (const { source, target, events } of changes.length === 0 ? [] : awaitedEdgesOf(system))
     for (const change of source === service.name ? changes : []) {
       if ('removedFrom' in change || !events.includes(change.event)) continue
-      const message = `A subscription emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
+      const message = `${emitter} emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
       const known = reported.get(system) ?? new Set()
       if (!known.has(message)) createLogger(context).warn(message)
       reported.set(system, known.add(message))
