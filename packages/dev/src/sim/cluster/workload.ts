@@ -41,7 +41,7 @@ import { lowercaseHeaders } from '../network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from '../kernel/process.ts'
 import type { OperationLimiter } from './operation-limiter.ts'
 import { type PublishedMessage, publishMessage } from './publish.ts'
-import type { OverrideOptions } from './overrides.ts'
+import type { OverrideOptions } from './direct-access.ts'
 
 /** Calls one operation from the workload. */
 export interface Caller<Op> {
@@ -115,6 +115,13 @@ export interface WorkloadContext {
       readonly session?: string
     },
   ): Client<C>
+  /**
+   * Runs a statement on the database of a service, or of a shard such as `cart/a`. Use it for rows that no operation
+   * creates, such as API keys. @throws HF_DB_*, also because of an injected fault
+   */
+  readonly sql: (
+    database: string,
+  ) => (text: TemplateStringsArray, ...params: unknown[]) => Promise<Record<string, unknown>[]>
   /** Returns a token that `jwt()` accepts, for the `Authorization` header of a raw request. */
   token(claims: TokenClaims): string
   /** Sends one raw HTTP request to a service. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
@@ -221,6 +228,7 @@ interface WorkloadOptions {
   /** True if `concurrently` runs one client after another. */
   readonly isSerial?: boolean | undefined
   readonly override: WorkloadContext['override']
+  readonly sql: WorkloadContext['sql']
   readonly limiter: OperationLimiter
   readonly pendingTasks: PendingTasks
   /** Receives the count passed to each `concurrently` call. */
@@ -256,6 +264,7 @@ export function createWorkloadContext(options: WorkloadOptions): WorkloadContext
     client: (contract, { deadline = DEADLINE_DEFAULT, principal, session } = {}) =>
       createTypedClient(getCall(principal, session), getOperations(contract, deadline)),
     state: options.state,
+    sql: options.sql,
     token: (claims) => issueToken(options.system, world, claims),
     request: async (service, request) => {
       // Address the service by name, as a browser would, so that any instance may receive the

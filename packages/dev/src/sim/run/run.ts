@@ -20,7 +20,11 @@ import {
   type Network,
 } from 'holdfast/internal'
 import { SimulatedBroker } from '../network/broker.ts'
-import type { CheckedDatabase, CheckFailure } from '../checks/invariants/invariants.ts'
+import {
+  type CheckedDatabase,
+  type CheckFailure,
+  createSqlFunction,
+} from '../checks/invariants/invariants.ts'
 import { collectFaultTargets } from './fault-targets.ts'
 import { EngineLimits } from '../database/engine-limit.ts'
 import type { DatabaseServer } from '../database/server.ts'
@@ -81,7 +85,7 @@ import { findStartupRace } from '../checks/verdict/startup-races.ts'
 import { WorkloadRecorder } from '../checks/verdict/workload-recorder.ts'
 import { RebuildCheck } from '../features/projections/rebuild-check.ts'
 import type { RunControls, RunObserver } from './driver.ts'
-import { createOverrider } from '../cluster/overrides.ts'
+import { createOverrider, createQuerier } from '../cluster/direct-access.ts'
 
 /**
  * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
@@ -507,6 +511,7 @@ export class Run {
           createWorkloadContext({
             system: this.#system,
             override: createOverrider(this.#system, this.#cluster.servers, incarnation),
+            sql: createSqlFunction(createQuerier(this.#cluster.servers, incarnation)),
             world,
             state: this.#stubs.state,
             typedNetwork: this.#network.connect(incarnation),

@@ -137,6 +137,10 @@ export class Walk {
       ({ step, reply }) => step.endpoint === endpoint && reply.kind === 'ok',
     )
     if (isSettled) return visit
+    // Staff may have changed a row last, although only its creator finds it.
+    const [sourceId = 0] = listDependencies(visit.step.input)
+    const creator = this.visits[sourceId - 1]?.step.user ?? user
+    if (visit.reply.status === 404 && creator !== user) return this.send(draft, creator, basis)
     const admission = await this.#sendAsGuest(visit, draft, basis)
     if (admission !== undefined || visit.reply.status !== 403) return admission ?? visit
     if (!this.#player.sessions.has(ADMIN) && this.#signIns.size > 0) await this.#signUp(ADMIN)

@@ -30,6 +30,7 @@ import { withSimulatedGlobals } from '../simulate.ts'
 import { BOOT_MS_MAX } from '../phases.ts'
 import { Scheduler } from '../../kernel/scheduler.ts'
 import { Trace } from '../../kernel/trace.ts'
+import { createSqlFunction } from '../../checks/invariants/invariants.ts'
 import { HandlerFailures } from '../../checks/verdict/handler-failures.ts'
 import { type EngineLimit, EngineLimits } from '../../database/engine-limit.ts'
 import { addStatementStack } from '../../database/statement-origin.ts'
@@ -39,7 +40,7 @@ import {
   type WorkloadContext,
 } from '../../cluster/workload.ts'
 import { BackgroundWork } from './background-work.ts'
-import { createOverrider } from '../../cluster/overrides.ts'
+import { createOverrider, createQuerier } from '../../cluster/direct-access.ts'
 
 /** What an interactive run consists of. */
 export interface InteractiveOptions extends Pick<
@@ -265,6 +266,7 @@ export class InteractiveRun {
     const context = createWorkloadContext({
       system: this.#system,
       override: createOverrider(this.#system, this.#cluster.servers, incarnation),
+      sql: createSqlFunction(createQuerier(this.#cluster.servers, incarnation)),
       world,
       state: this.state,
       typedNetwork: world.network,

@@ -1,5 +1,5 @@
 /**
- * Lets a workload set operator overrides, with the same operation as `holdfast overrides set --yes`.
+ * Lets a workload use the databases directly: for its own SQL, and for the operation of `holdfast overrides set --yes`.
  */
 import { type Duration, isHoldfastError, type System } from 'holdfast'
 import {
@@ -58,5 +58,19 @@ export function createOverrider(
         await sleep(world.timers, RETRY.delayMs)
       }
     }
+  }
+}
+
+/** Returns a function that runs a statement on its own connection, to which faults apply. */
+export function createQuerier(
+  servers: ReadonlyMap<string, DatabaseServer>,
+  client: Incarnation,
+): (name: string, text: string, params: readonly unknown[]) => Promise<Record<string, unknown>[]> {
+  return async (name, text, params) => {
+    const server = servers.get(name)
+    if (server === undefined)
+      throw new Error(`'${name}' has no database. Use one of: ${[...servers.keys()].join(', ')}`)
+    const database = openDatabase(createConnectionPool(server, client), client.world)
+    return [...(await database.query<Record<string, unknown>>(text, params)).rows]
   }
 }
