@@ -73,6 +73,8 @@ test("C3, N2: a user cannot read, await, cancel, inform or occupy another tenant
       assert.deepEqual(found, [undefined, undefined, undefined, 'not-found'])
     }
   }
+  // If every run had a tenant, the event without one would be rejected before it could be misdirected.
+  await start(shop, 'eve')
   await shop.decide('eve@evil', { id: 'o1', tenant: 'acme', isApproved: false })
   await shop.decide(undefined, { id: '@acme/o1', isApproved: false })
   const signaled = `select run_id as id from hf.job where id in (select run from hf.workflow_event) order by 1`
