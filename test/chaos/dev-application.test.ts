@@ -42,6 +42,7 @@ export const spellerStub = stub(speller, { handlers: { fix } })
 import { appendFileSync } from 'node:fs'
 import express from '${import.meta.resolve('express')}'
 import * as hf from '${import.meta.resolve('holdfast')}'
+import { apiKey } from '${import.meta.resolve('holdfast/auth')}'
 import { expressMiddleware } from '${import.meta.resolve('holdfast/express')}'
 import { mount } from '${import.meta.resolve('holdfast/node')}'
 import { speller } from './speller.ts'
@@ -56,7 +57,7 @@ const notes = hf.contract(
 const toSpeller = hf.edge(speller, { deadline: '${DEADLINE_MS}ms' })
 const service = hf.service(notes, hf.sql({ migrations: new URL('./migrations/', import.meta.url) }), {
   uses: [toSpeller],
-  authenticate: hf.apiKey({
+  authenticate: apiKey({
     header: 'x-key',
     toPrincipal: async ({ credential, db }) =>
       (await db.query("select 'ada' as id, $1::text", [credential.slice(4)])).rows[0],

@@ -162,7 +162,13 @@ export {
   withBasePath,
   schemeName,
 } from './model/index.ts'
-export { isSecretName, serialize, toSchemaInput, validate } from './model/serialization/index.ts'
+export {
+  isPlainObject,
+  isSecretName,
+  serialize,
+  toSchemaInput,
+  validate,
+} from './model/serialization/index.ts'
 export { expandServiceName, parseAddressRange, ServiceIdentities } from './policy/index.ts'
 export {
   addFrameworkFolder,

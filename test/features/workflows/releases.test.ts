@@ -88,13 +88,15 @@ describe('releases', { concurrency: 4 }, () => {
   })
 
   test('V4: the check and a new release name the steps whose saved results have no schema', async () => {
+    const leg = release(async () => 1, { name: 'leg' })
     const quoting = release(async (w) => {
+      await w.child('child', leg, { id: 'leg1' })
       await w.step('quote:1', () => ({ cents: 1 }))
       await w.step('checked', () => 1, { result: z.number() })
       await w.step('silent', () => {})
       await wait(w)
     })
-    await using rig = await WorkflowRig.open(postgres, quoting)
+    await using rig = await WorkflowRig.open(postgres, quoting, leg)
     await rig.start(quoting, { id: 't1' })
     await rig.untilWaiting('t1', 'wait')
     const context = serviceContextOf(rig.firstInstance)
@@ -109,9 +111,12 @@ describe('releases', { concurrency: 4 }, () => {
     await admitRelease({ ...context, logs })
     await admitRelease({ ...context, logs })
 
-    assert.deepEqual(uncheckedSteps, ['trip.quote'])
+    assert.deepEqual(uncheckedSteps, ['trip.child', 'trip.quote'])
     assert.equal(warnings.length, 1)
-    assert.match(warnings.join(), /the saved results of trip\.quote\. .*`result` schema/)
+    assert.match(
+      warnings.join(),
+      /the saved results of trip\.child, trip\.quote\. .*`result` schema/,
+    )
   })
 
   test('a release with a shorter timeout does not compensate a run that started before it', async () => {

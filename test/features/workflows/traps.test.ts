@@ -206,6 +206,8 @@ test('a branch on a variable that a step assigns fails the test', async () => {
   assert.deepEqual(effects, ['hold'])
 })
 
+const logged = (w: Steps, name: string, work: () => void) => w.step(name, () => work())
+
 const OUTER_VARIABLES: Readonly<Record<string, Body>> = {
   async cents(w) {
     let cents = 0
@@ -217,6 +219,16 @@ const OUTER_VARIABLES: Readonly<Record<string, Body>> = {
     await w.transaction('price', () => void prices.set('mug', 500))
     await w.sleep('nap', '1s')
     await w.step('say', () => note(prices.size))
+  },
+  async total(w) {
+    let total = 0
+    await logged(w, 'price', () => void (total = 500))
+    await w.step('say', () => note(total))
+  },
+  async cart(w) {
+    const cart = { w, cents: 0, add: (cents: number) => void (cart.cents += cents) }
+    await w.step('price', () => cart.add(500))
+    await w.step('say', () => note(cart.cents))
   },
   async order(w) {
     const order = await w.step('load', () => ({ cents: 0 }))
@@ -316,6 +328,42 @@ const CORRECT: readonly (readonly [string, string, readonly string[], Body])[] =
       for (const n of [1, 2])
         seen.push(await w.step(`get:${n}`, () => (client ??= { get: (each) => each }).get(n)))
       await w.step('say', () => note(seen))
+    },
+  ],
+  [
+    'a later step may use a constant that does not exist yet when an earlier one ends',
+    'completed',
+    ['1'],
+    async (w) => {
+      await w.step('first', () => 0)
+      const later = await w.step('second', () => 1)
+      await w.step('say', () => note(later))
+    },
+  ],
+  [
+    'steps may be taken out of their object, wrapped, and run in parallel',
+    'completed',
+    ['6'],
+    async (w) => {
+      const { step, sleep } = w
+      const context = { w, sum: 0 }
+      const add = async (n: number) => {
+        await sleep(`nap:${n}`, `${n}s`)
+        const value = await step(`get:${n}`, () => n)
+        context.sum += value
+      }
+      await Promise.all([1, 2, 3].map(add))
+      await logged(w, 'say', () => note(context.sum))
+    },
+  ],
+  [
+    "a result's schema applies its defaults",
+    'completed',
+    ['EUR'],
+    async (w) => {
+      const result = z.object({ currency: z.string().optional().default('EUR') })
+      const price = await w.step('price', (): { currency?: string | undefined } => ({}), { result })
+      await say(w, price.currency)
     },
   ],
   [

@@ -6,26 +6,56 @@
  */
 import { Session } from 'node:inspector'
 import { isDeepStrictEqual } from 'node:util'
+import { isPlainObject } from 'holdfast/internal'
 
 type Scopes = readonly { readonly object: Readonly<Record<string, unknown>> }[]
 
 const KEY = 'holdfast.closure'
 
-/** Returns the name of a variable whose data differs. Functions, promises and clients are not compared. */
-export function findChangedVariable(live: object, replayed: object): string | undefined {
+/** The depth to which plain objects are compared field by field. */
+const DEPTH_MAX = 5
+
+/**
+ * Returns the name of a variable whose data differs. Promises and clients are not compared. Of a function in a variable,
+ * the scopes are compared, because a helper may have wrapped the step's own function.
+ */
+export function findChangedVariable(
+  live: object,
+  replayed: object,
+  isNested: boolean = false,
+): string | undefined {
   const others = readScopes(replayed)
   for (const [index, { object }] of readScopes(live).entries()) {
     const other = others[index]?.object ?? object
-    const names = other === object ? [] : Object.keys(object)
-    const name = names.find((each) => isDifferentData(object[each], other[each]))
-    if (name !== undefined) return name
+    for (const name of other === object ? [] : Object.keys(object)) {
+      const [one, again] = [readVariable(object, name), readVariable(other, name)]
+      if (isDifferentData(one, again, DEPTH_MAX)) return name
+      if (isNested || one === again || typeof one !== 'function' || typeof again !== 'function')
+        continue
+      const inner = findChangedVariable(one, again, true)
+      if (inner !== undefined) return inner
+    }
   }
   return undefined
 }
 
-function isDifferentData(one: unknown, other: unknown): boolean {
+/** Reading a variable throws until the function has reached its declaration. */
+function readVariable(scope: object, name: string): unknown {
   try {
-    return one !== other && !isDeepStrictEqual(structuredClone(one), structuredClone(other))
+    return Reflect.get(scope, name)
+  } catch {
+    return undefined
+  }
+}
+
+function isDifferentData(one: unknown, other: unknown, depth: number): boolean {
+  try {
+    if (one === other) return false
+    if (depth > 0 && isPlainObject(one) && isPlainObject(other))
+      return Object.keys({ ...one, ...other }).some((key) =>
+        isDifferentData(one[key], other[key], depth - 1),
+      )
+    return !isDeepStrictEqual(structuredClone(one), structuredClone(other))
   } catch {
     return false
   }

@@ -157,7 +157,8 @@ async function findProblem(
   replay.checkEventTypes(run.eventTypes)
   for (const { name: step, output, isTransformed } of journal.entries) {
     const request = replay.requests.get(step)
-    const hasNoSchema = request && 'work' in request && !request.result
+    const hasNoSchema =
+      request?.kind === 'child' ? request.workflow : request && 'work' in request && !request.result
     if (output && (hasNoSchema || isTransformed) && unchecked.size < STEPS_MAX)
       unchecked.add(`${name}.${step.split(':', 1).join()}`)
   }
@@ -174,7 +175,7 @@ function hashOf({ workflows }: Service): string {
 
 /** Tells an operator what to do about `uncheckedSteps`. */
 export function describeUncheckedSteps(steps: readonly string[]): string {
-  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. Give those steps a \`result\` schema, or those calls an output without a transform`
+  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. A step can have a \`result\` schema, which checks it. For a call or a child workflow, compare the shapes yourself`
 }
 
 async function hasStartedBefore(database: Database, service: Service): Promise<boolean> {

@@ -228,10 +228,10 @@ export class Replay {
       return parseOutput(request, value)
     if (request === undefined || !('result' in request) || request.result === undefined)
       return value
-    const { issues } = await validate(request.result, decodeResult(output))
-    if (issues === undefined) return value
+    const parsed = await validate(request.result, value)
+    if (parsed.issues === undefined) return parsed.value
     throw workflowValues.invalidValue(
-      `its stored result does not match \`result\`: ${describeIssues(issues)}`,
+      `its stored result does not match \`result\`: ${describeIssues(parsed.issues)}`,
     )
   }
 

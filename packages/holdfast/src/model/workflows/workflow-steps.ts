@@ -73,7 +73,7 @@ export interface PivotOption {
 export type StepOptions<Context, Result> = RetryOption & {
   /** For each attempt. A transaction can have 60 seconds. @defaultValue '1h' for a step, '5s' for a transaction */
   readonly timeout?: Duration
-  /** Checks the stored result, so that a deploy which changes its shape is refused. @defaultValue none */
+  /** Parses the stored result, so that new defaults apply, and a deploy that it does not fit is refused. @defaultValue none */
   readonly result?: Schema<Result, Result>
 } & (
     | PivotOption
