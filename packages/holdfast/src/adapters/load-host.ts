@@ -3,16 +3,17 @@
  */
 import { loadFeatures } from '../features/loader/index.ts'
 import { createServiceHost, type HostOptions, type ServiceHost, usageOf } from '../host/index.ts'
+import { bodyStyleOf } from '../model/index.ts'
 
 /** Like `assembleHost`, but it imports modules, so the simulator cannot use it. */
 export async function loadHost(options: HostOptions): Promise<ServiceHost> {
   const { etcd } = options
   const usage = usageOf(options)
+  const operations = Object.values(options.service.contract['~contract'].operations)
+  const hasUpload = operations.some((each) => bodyStyleOf(each) === 'upload')
   return createServiceHost(options, {
     features: { used: await loadFeatures(usage), load: (names) => loadFeatures(usage, names) },
     externalLeases: etcd && (await import('./etcd/lease-store.ts')).etcdLeases(etcd),
-    async *parseMultipart(body, contentType) {
-      yield* (await import('./http/multipart.ts')).parseMultipart(body, contentType)
-    },
+    parseMultipart: hasUpload ? (await import('./http/multipart.ts')).parseMultipart : undefined,
   })
 }

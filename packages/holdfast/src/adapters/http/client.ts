@@ -107,7 +107,9 @@ export class HttpClient {
   }
 
   async #load(): Promise<OriginPools<Channel>> {
-    const { EnvHttpProxyAgent, Pool } = await import('undici')
+    const { EnvHttpProxyAgent, Pool } = await import('undici').catch((cause: unknown) => {
+      throw notSentError('the package undici cannot be loaded', cause)
+    })
     this.#channels ??= new OriginPools(
       (key) => new Channel(key, { EnvHttpProxyAgent, Pool }, this.#connect),
     )

@@ -32,12 +32,28 @@ export function findRegistrations(): Registrations | undefined {
 }
 
 let api: typeof OpenTelemetry | undefined
+let hasWarned = false
 
-/** Loads the API on first use. This is synchronous, because a span is about to start. */
+/** Imports the API if the application has registered a tracer. Bundlers follow only this import. */
+export async function prepareApi(): Promise<void> {
+  if (findRegistrations()?.trace !== undefined) api ??= await import('@opentelemetry/api')
+}
+
+/** Returns the API. If the SDK came after startup, this loads it synchronously, because a span is about to start. */
 export function loadApi(): typeof OpenTelemetry {
-  const loaded: typeof OpenTelemetry = api ?? createRequire(import.meta.url)('@opentelemetry/api')
-  api = loaded
-  return loaded
+  try {
+    const loaded: typeof OpenTelemetry = api ?? createRequire(import.meta.url)('@opentelemetry/api')
+    api = loaded
+    return loaded
+  } catch (error) {
+    if (!hasWarned)
+      process.emitWarning(
+        'Holdfast drops its spans until it has loaded @opentelemetry/api. Register the OpenTelemetry SDK before you start Holdfast.',
+      )
+    hasWarned = true
+    prepareApi().catch(() => {})
+    throw error
+  }
 }
 
 /**

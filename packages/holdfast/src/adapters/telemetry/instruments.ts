@@ -16,7 +16,7 @@ import {
   withEventLog,
 } from '../../telemetry/index.ts'
 import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../base/world/index.ts'
-import { findRegistrations } from './application-sdk.ts'
+import { findRegistrations, prepareApi } from './application-sdk.ts'
 import { JoiningTracer } from './joining-tracer.ts'
 import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'
 import type { SpanExport } from './span-export.ts'
@@ -110,6 +110,7 @@ export class Instruments {
   async open(): Promise<void> {
     const { logOutput, export: settings } = this.#settings
     if (logOutput === 'all') await this.#stdout.open()
+    await prepareApi()
     if (settings === undefined) return
     const { openSpanExport } = await import('./span-export.ts')
     this.#export = await openSpanExport({

@@ -2,8 +2,10 @@
  * Writes log lines to standard output as JSON, with pino.
  *
  * Writes are synchronous and use no transport, because the last lines before a crash matter most.
- * A line that cannot be written is dropped.
+ * A line that cannot be written is dropped. If pino cannot be loaded, as while a deployment replaces
+ * `node_modules`, the same lines are written with `console.log`.
  */
+import { hostname } from 'node:os'
 import type { DestinationStream, Logger } from 'pino'
 import type { LogRecord } from '../../telemetry/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
@@ -19,29 +21,38 @@ const RESERVED =
 export class StdoutLog {
   #logger: Logger | undefined
   #opening: Promise<void> | undefined
-  readonly #pending: LogRecord[] = []
+  /** It is `undefined` once pino has loaded or has failed to. */
+  #pending: LogRecord[] | undefined = []
   readonly #release: string | undefined
 
   constructor(release: string | undefined) {
     this.#release = release
   }
 
+  /** It never rejects. */
   async open(): Promise<void> {
-    return (this.#opening ??= this.#load())
+    const writePending = (): void => {
+      const records = this.#pending ?? []
+      this.#pending = undefined
+      for (const record of records) this.write(record)
+    }
+    return (this.#opening ??= this.#load().then(writePending, writePending))
   }
 
   write(record: LogRecord): void {
-    if (this.#logger !== undefined)
-      this.#logger[record.level](toLineFields(record, this.#release), record.message)
-    else if (this.#pending.length < PENDING_LINES_MAX) {
+    if (this.#pending !== undefined && this.#pending.length < PENDING_LINES_MAX) {
       this.#pending.push(record)
-      this.open().catch(() => {})
+      return void this.open()
     }
+    const { level, message: msg } = record
+    const fields = toLineFields(record, this.#release)
+    if (this.#logger !== undefined) return this.#logger[level](fields, msg)
+    console.log(JSON.stringify({ level, pid: process.pid, hostname: hostname(), ...fields, msg }))
   }
 
   /** Resolves when all lines have been written. */
   async flush(): Promise<void> {
-    await this.#opening?.catch(() => {})
+    await this.#opening
   }
 
   async #load(): Promise<void> {
@@ -60,7 +71,6 @@ export class StdoutLog {
       })
     let destination = connect()
     this.#logger = pino(options, { write: (line) => destination.write(line) })
-    for (const record of this.#pending.splice(0)) this.write(record)
   }
 }
 
