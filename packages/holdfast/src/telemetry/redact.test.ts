@@ -86,3 +86,31 @@ test('many long texts do not add up to a huge line', () => {
 
   assert.ok(JSON.stringify(redactFields({ notes })).length < 20_000)
 })
+
+test('a password with a slash in a URL, and a quoted secret, are redacted', () => {
+  const json = JSON.stringify({ password: 'a "b" s3cr3t', user: 'ada' })
+  const kept = 'http://localhost:3000/@ada redis://cache:6379,https://host/@ada {"tokens":"3"}'
+
+  assert.equal(redactText('postgres://app:s3/x+Y=@db/app'), 'postgres://app:[redacted]@db/app')
+  assert.equal(redactText(json), '{"password":"[redacted]","user":"ada"}')
+  for (const text of [
+    'postgres://app:1234/s3cr3t@db',
+    'https://ada@example.com:a/s3cr3t@host',
+    JSON.stringify(JSON.stringify({ accessToken: 's3cr3t' })),
+    "{ api_key: 's3cr3t' }",
+    '{"secret": "s3cr3t',
+  ])
+    assert.doesNotMatch(redactText(text), /s3cr3t/)
+  assert.equal(redactText(kept), kept)
+})
+
+test('an error keeps the first few errors that it combines, without their row values', () => {
+  const fromServer = Object.assign(new Error('ada@example.com'), { severity: 'ERROR' })
+  const many = Array.from({ length: 9 }, (_, n) => new Error(`host ${n}`))
+  const body = new AggregateError([fromServer, ...many], fromServer.message)
+
+  const json = JSON.stringify(redactFields(new SuppressedError(new Error('close failed'), body)))
+
+  assert.match(json, /host 0.*host 3.*close failed/)
+  assert.doesNotMatch(json, /ada@|host 4/)
+})

@@ -4,7 +4,7 @@
  * Invariants:
  *   R1. A field is removed at any depth if its name indicates a secret or a payload. A number
  *       or a boolean can be a secret, but is not a payload.
- *   R2. An error keeps only its type, code, message, stack frames and cause. Its message is
+ *   R2. An error keeps only its type, code, message, stack frames and causes. Its message is
  *       withheld if it comes from the database or wraps such an error, because PostgreSQL quotes
  *       row values and query builders quote parameters.
  *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
@@ -21,6 +21,8 @@ const DEPTH_MAX = 6
 const TEXT_CHARS_MAX = 2_000
 const NAME_CHARS_MAX = 100
 const FRAMES_MAX = 20
+const COMBINED_ERRORS_MAX = 5
+const CAUSES_MAX = 20
 
 /** Matches a name in lowercase without separators. */
 export const SECRET_NAME: RegExp =
@@ -35,13 +37,20 @@ const PAYLOAD_OBJECT_NAME = /^(event|events|state)$/
 const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
   [/\b(Bearer|Basic) (?![a-z]+\b(?![\w+/=~-]))[\w.+/=~-]{8,}/g, `$1 ${REDACTED}`],
   [/\beyJ[\w-]{4,}\.[\w.-]*/g, REDACTED],
-  [/(:\/\/[^\s:/@]*:)[^\s/]+@/g, `$1${REDACTED}@`],
+  // A password can contain a slash, but `http://host:80/@name` has none. The search for the `@`
+  // ends at the next URL, which keeps the time linear.
+  [/(?!(?<=https?):\/\/[^\s/@]*:\d+\/)(:\/\/[^\s:/]*:)(?:(?!:\/\/)\S)+@/g, `$1${REDACTED}@`],
+  // A quoted value in JSON, in JSON within a JSON string, or in the output of `util.inspect`.
+  [
+    /((?:passw(?:or)?d|passphrase|secret|token|authorization|cookie|(?:api|access|private|secret)[_-]?key)\\?["']?\s*:\s*(\\?["']))(?:(?!\2)(?:\\.|[^\\]))*/gi,
+    `$1${REDACTED}`,
+  ],
   [/(password|secret|token|api[_-]?key)=[^\s&]+/gi, `$1=${REDACTED}`],
   // Drizzle quotes the statement and its parameters, whatever the cause of the failure is.
   [/Failed query: [^]*/, `Failed query: ${REDACTED}`],
 ]
 
-/** Shortens a text, and removes tokens and the passwords in URLs. */
+/** Shortens a text, and removes tokens and the passwords in URLs and JSON. */
 export function redactText(text: string): string {
   // The margin keeps a secret that crosses the limit recognizable.
   let redacted = text.slice(0, 2 * TEXT_CHARS_MAX)
@@ -138,13 +147,23 @@ function describeError(error: Error): object {
     .replace(message, '')
     .split('\n')
     .filter((line) => line.startsWith('    at '))
+  const errors = listCombinedErrors(error)
   return {
     type,
     code: typeof code === 'string' ? code : undefined,
     message: redactMessage(error),
     stack: frames.slice(0, FRAMES_MAX).join('\n'),
     cause,
+    errors: errors.length === 0 ? undefined : errors,
   }
+}
+
+/** Returns the first errors of an `AggregateError`, or both of a `SuppressedError`, in the order in which they occurred. */
+export function listCombinedErrors(error: Error): readonly unknown[] {
+  // Compilers that transform `using` have their own class, so `instanceof` would not find it.
+  if ('suppressed' in error && 'error' in error) return [error.suppressed, error.error]
+  const errors: unknown = error instanceof AggregateError ? error.errors : undefined
+  return Array.isArray(errors) ? errors.slice(0, COMBINED_ERRORS_MAX) : []
 }
 
 /** Returns the message of an error without the values that it is known to quote (R2). */
@@ -160,11 +179,13 @@ export function redactMessage(error: Error): string {
 }
 
 function involvesDatabase(error: Error): boolean {
-  let current: unknown = error
-  for (let depth = 0; depth <= DEPTH_MAX && current instanceof Error; depth += 1) {
+  const errors: unknown[] = [error]
+  // An array's iterator also visits the elements that are added along the way.
+  for (const current of errors) {
+    if (!(current instanceof Error)) continue
     const isFromServer = 'severity' in current || 'routine' in current
     if (isFromServer || (isHoldfastError(current) && current.code.startsWith('HF_DB_'))) return true
-    current = current.cause
+    if (errors.length < CAUSES_MAX) errors.push(current.cause, ...listCombinedErrors(current))
   }
   return false
 }

@@ -16,11 +16,12 @@ import {
   unstorable,
   validate,
 } from '../../model/serialization/index.ts'
-import { redactMessage, redactText } from '../../telemetry/index.ts'
+import { listCombinedErrors, redactMessage, redactText } from '../../telemetry/index.ts'
 import { parsePrincipal } from '../auth/index.ts'
 
 const ID_CHARS_MAX = 255
 const MESSAGE_CHARS_MAX = 500
+const ERROR_DEPTH_MAX = 3
 const PAGE_SIZE = { default: 100, max: 1_000 }
 
 /** The conversions of one feature. They throw its error, in which `what` names the value. */
@@ -122,17 +123,23 @@ export class StoredValues {
 
 /** Describes any thrown value in one bounded line that PostgreSQL can store and a log can show. It never throws. */
 export function describeError(error: unknown): string {
+  return toStoredText(summarizeError(error, 0))
+}
+
+function summarizeError(error: unknown, depth: number): string {
   try {
-    if (error instanceof HoldfastError) return toStoredText(`${error.code}: ${error.message}`)
+    if (error instanceof HoldfastError) return `${error.code}: ${error.message}`
     if (!(error instanceof Error)) {
       const message: unknown = Object(error).message ?? error
       const isText = typeof message === 'string' && message !== ''
-      return isText ? toStoredText(redactText(message)) : `a value of type ${typeof error}`
+      return isText ? redactText(message) : `a value of type ${typeof error}`
     }
     // `fetch` gives its reason, such as ECONNREFUSED, only in the cause, and a socket can give it without a message.
     const code: unknown = Object(error.message === '' ? error : error.cause).code
     const reason = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) ? ` (${code})` : ''
-    return toStoredText(`${error.name}: ${redactMessage(error)}${reason}`)
+    const combined = depth < ERROR_DEPTH_MAX ? listCombinedErrors(error) : []
+    const list = combined.map((each) => summarizeError(each, depth + 1)).join('; ')
+    return `${error.name}: ${redactMessage(error)}${reason}${list && ` [${list}]`}`
   } catch {
     return 'an error that cannot be read'
   }
