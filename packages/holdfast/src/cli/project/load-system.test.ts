@@ -41,7 +41,12 @@ const invalidFiles: Readonly<
   ],
   ending: [`import './contract'`, /failed to load/, /Include the file extension.*\.\/contract\.ts/],
   package: [`import 'no-such-package'`, /failed to load/, /Install the missing package/],
-  enum: [`enum State { open }`, /failed to load \(enum\/system\.ts:1\)/, /without enum/],
+  enum: [
+    `enum State { open }`,
+    /failed to load \(enum\/system\.ts:1\)/,
+    /without enum.*--import tsx/,
+  ],
+  decorator: [`@sealed class Mailer {}`, /failed to load/, /^Node cannot run.*--import tsx/],
 }
 
 for (const [name, [text, message, fix]] of Object.entries(invalidFiles)) {

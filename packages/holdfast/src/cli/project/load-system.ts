@@ -113,10 +113,14 @@ export async function importUserModule(file: string): Promise<Readonly<Record<st
 /** Suggests a fix for the most common reasons that Node rejects a file that an editor accepts. */
 function suggestFix(cause: unknown): string {
   const code: unknown = Reflect.get(Object(cause), 'code')
-  const isFile = code === 'ERR_MODULE_NOT_FOUND' && 'url' in Object(cause)
-  if (isFile) return 'Include the file extension in the import, as Node requires: `./contract.ts`.'
-  if (code === 'ERR_MODULE_NOT_FOUND') return 'Install the missing package.'
+  const tsx = 'If the project needs tsx, run the command with NODE_OPTIONS="--import tsx".'
+  if (code === 'ERR_MODULE_NOT_FOUND' && !('url' in Object(cause)))
+    return `Install the missing package. ${tsx}`
+  if (code === 'ERR_MODULE_NOT_FOUND' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
+    return `Include the file extension in the import, as Node requires: \`./contract.ts\`. ${tsx}`
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return 'Rewrite the file without enums, namespaces and parameter properties. Node only strips types.'
+    return `Rewrite the file without enums, namespaces and parameter properties. Node only strips types. ${tsx}`
+  // Node also reports decorators, and `import` in a CommonJS project, as syntax errors.
+  if (cause instanceof SyntaxError) return `Node cannot run the file as it is written. ${tsx}`
   return 'Correct the file. Running it with `node` fails too.'
 }
