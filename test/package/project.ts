@@ -140,7 +140,12 @@ function startProgram(command: string, cwd: string, env: NodeJS.ProcessEnv): Pro
     changes.emit('change')
   })
   const interrupt = (): void => {
-    if (!isClosed && child.pid !== undefined) process.kill(-child.pid, 'SIGINT')
+    try {
+      if (!isClosed && child.pid !== undefined) process.kill(-child.pid, 'SIGINT')
+    } catch (error) {
+      // The processes can have exited before their output is closed.
+      if (Object(error).code !== 'ESRCH') throw error
+    }
   }
   process.once('exit', interrupt)
   const stop = async (): Promise<void> => {

@@ -62,10 +62,17 @@ export function createGateway(
   const formatError = createErrorFormatter(system.http, onError) ?? ((_, response) => response)
   return withCors({ services: allServices, http: system.http }, async (request) => {
     const path = request.path.split('?', 1)[0] ?? '/'
-    if (path === '/livez') return json(200, { alive: true })
-    if (path === '/readyz') return readiness(system, hosts)
-    if (path === '/') return json(200, { system: system.name, routes })
+    // A write must never get a success from a route that has not run it.
+    const isRead = request.method === 'GET' || request.method === 'HEAD'
+    if (isRead && path === '/livez') return json(200, { alive: true })
+    if (isRead && path === '/readyz') return readiness(system, hosts)
     const found = findService(routers, request.method, path)
+    if (
+      isRead &&
+      path === '/' &&
+      routers.every(({ find }) => find('GET', path).kind !== 'operation')
+    )
+      return json(200, { system: system.name, routes })
     if (found === undefined) {
       const shortPath = path.slice(0, PATH_CHARS_MAX)
       onUnknownRoute?.(request.method, shortPath)

@@ -56,7 +56,7 @@ test('on a read-only database, a service is ready for queries but not for events
 
 test('after failReadiness, only /readyz fails', async () => {
   const checks = createHealth(readOnly, new ManualWorld(), () => 'ready')
-  const statusOf = async (path: string) => (await checks.handle({ path }))?.status
+  const statusOf = async (path: string) => (await checks.handle({ method: 'GET', path }))?.status
   assert.equal(await statusOf('/readyz'), 200)
 
   checks.failReadiness()

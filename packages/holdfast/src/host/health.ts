@@ -46,7 +46,7 @@ export interface Health {
    * Handles `/livez` and `/readyz`, and rejects all other requests while the service is starting or
    * stopped. Otherwise it returns `undefined`.
    */
-  handle(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
+  handle(request: Pick<IncomingRequest, 'method' | 'path'>): Promise<WireResponse | undefined>
   /**
    * Tells a relay whether the service can consume events. It writes a row, so that a full disk is
    * not mistaken for a bad event. It ignores the service's own relay.
@@ -126,11 +126,10 @@ export function serveHealth(checks: HealthChecks, phase: () => Phase): Health {
     const result = await checks.instance()
     return isStopping ? { ...result, ready: false, stopping: true } : result
   }
-  const handle = async ({
-    path,
-  }: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined> => {
-    if (path === '/livez') return json(200, { alive: true, phase: phase() })
-    if (path === '/readyz') return toResponse(await readiness())
+  const handle: Health['handle'] = async ({ method, path }) => {
+    const isRead = method === 'GET' || method === 'HEAD'
+    if (isRead && path === '/livez') return json(200, { alive: true, phase: phase() })
+    if (isRead && path === '/readyz') return toResponse(await readiness())
     return phase() === 'starting' || phase() === 'stopped' ? notReadyResponse(phase()) : undefined
   }
   return {

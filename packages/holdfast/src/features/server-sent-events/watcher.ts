@@ -7,8 +7,8 @@
  * Invariants:
  *   W1. A watcher runs one statement at a time on each shard, and none while nothing waits.
  *   W2. Streams that have seen the same share one lookup.
- *   W3. A wait that was answered returns to the end of the queue, so a busy channel starves no other.
- *   W4. Only the shard that owns a bucket answers for it.
+ *   W3. A wait that was resolved returns to the end of the queue, so a busy channel starves no other.
+ *   W4. Only the shard that owns a bucket responds for it.
  *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
  */
 import type { Abort } from '../../base/world/index.ts'
@@ -35,39 +35,39 @@ export interface Lookup {
   readonly select: string
 }
 
-interface Wait<Answer> {
+interface Wait<Result> {
   /** The row `wanted`, as JSON. */
   readonly row: string
   readonly id: string
   readonly bucket: number
   readonly account: string | undefined
-  readonly listeners: Set<(answer: Answer) => void>
+  readonly listeners: Set<(result: Result) => void>
   isDue: boolean
 }
 
 /** The waits of one kind in one service instance. */
-export class Watcher<Answer> {
+export class Watcher<Result> {
   readonly #text: string
-  readonly #waits = new Map<string, Wait<Answer>>()
+  readonly #waits = new Map<string, Wait<Result>>()
   readonly #loops: BackgroundLoop[] = []
   /** The IDs that this instance has changed since the last step. */
   readonly #changed = new Set<string>()
 
   constructor({ columns, select }: Lookup) {
     this.#text = `
-      select ${sqlTag('job-poll')} wanted.ordinality::int as position, answer
+      select ${sqlTag('job-poll')} wanted.ordinality::int as position, result
       from rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
-        lateral (select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as answer offset 0) as found
-      where answer is not null limit $2::int`
+        lateral (select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as result offset 0) as found
+      where result is not null limit $2::int`
   }
 
-  /** Resolves with the answer to a lookup, or with `undefined` after 15 s or when `ended` aborts. */
+  /** Resolves with the result to a lookup, or with `undefined` after 15 s or when `ended` aborts. */
   wait(
     { world, bucket = UNASSIGNED_BUCKET }: ServiceContext,
     wanted: { readonly id: string } & Readonly<Record<string, string>>,
     ended: Abort,
     { isLikely }: { readonly isLikely: boolean },
-  ): Promise<Answer | undefined> {
+  ): Promise<Result | undefined> {
     const row = JSON.stringify({ ...wanted, bucket })
     const wait = this.#waits.get(row) ?? {
       row,
@@ -81,12 +81,12 @@ export class Watcher<Answer> {
     if (isLikely || this.#waits.size === 0) this.#wake()
     this.#waits.set(row, wait)
     return new Promise((resolve) => {
-      const settle = (answer?: Answer): void => {
+      const settle = (result?: Result): void => {
         cancel()
         ended.removeEventListener('abort', onEnd)
         wait.listeners.delete(settle)
         if (wait.listeners.size === 0) this.#waits.delete(row)
-        resolve(answer)
+        resolve(result)
       }
       const onEnd = { handleEvent: () => settle() }
       const cancel = world.timers.after(WAIT_MS, onEnd.handleEvent)
@@ -128,8 +128,8 @@ export class Watcher<Answer> {
     return loop
   }
 
-  #takeDue({ shards, shard }: ServiceContext, isPoll: boolean): readonly Wait<Answer>[] {
-    const due: Wait<Answer>[] = []
+  #takeDue({ shards, shard }: ServiceContext, isPoll: boolean): readonly Wait<Result>[] {
+    const due: Wait<Result>[] = []
     for (const wait of this.#waits.values()) {
       wait.isDue ||= this.#changed.has(wait.id)
       if (!(isPoll || wait.isDue) || (shards?.routeOf(wait.bucket) ?? shard) !== shard) continue
@@ -143,25 +143,25 @@ export class Watcher<Answer> {
   /** Returns true if the result was full, so that some waits are still due. */
   async #lookUp(
     { database, shards }: ServiceContext,
-    waits: readonly Wait<Answer>[],
+    waits: readonly Wait<Result>[],
     budget: ResultBudget,
   ): Promise<boolean> {
     if (waits.length === 0) return false
     const limit = budget.begin()
     const params = [`[${waits.map(({ row }) => row).join(',')}]`, limit]
     const statement = { text: this.#text, params, isPlannedOnce: true }
-    const read = queryByIndex<{ position: number; answer: string }>(database, statement)
+    const read = queryByIndex<{ position: number; result: string }>(database, statement)
     const { rows } = await whenVisible(database, read, (found) => found.rows.length > 0)
     budget.end(
-      rows.map(({ position, answer }) => ({
+      rows.map(({ position, result }) => ({
         account: waits[position - 1]?.account,
-        chars: answer.length,
+        chars: result.length,
       })),
     )
-    const owned = rows.filter(({ answer }) => answer !== '')
+    const owned = rows.filter(({ result }) => result !== '')
     if (owned.length < rows.length) void shards?.refresh()
-    for (const { position, answer } of owned) {
-      const parsed: Answer = JSON.parse(answer)
+    for (const { position, result } of owned) {
+      const parsed: Result = JSON.parse(result)
       for (const listener of waits[position - 1]?.listeners ?? []) listener(parsed)
     }
     if (rows.length < limit) return false
