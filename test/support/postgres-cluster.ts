@@ -25,6 +25,8 @@ export interface PostgresCluster extends AsyncDisposable {
 /** Runs one statement on a connection of its own. */
 export async function queryOnce<Row extends object>(url: string, text: string): Promise<Row[]> {
   const client = new Client({ connectionString: url })
+  // If the server crashes, the query rejects, and `pg` also emits the error.
+  client.on('error', () => {})
   await client.connect()
   try {
     return (await client.query<Row>(text)).rows
