@@ -345,6 +345,7 @@ const CORRECT: readonly (readonly [string, string, readonly string[], Body])[] =
     'completed',
     ['6'],
     async (w) => {
+      // oxlint-disable-next-line typescript/unbound-method -- The steps do not use `this`.
       const { step, sleep } = w
       const context = { w, sum: 0 }
       const add = async (n: number) => {

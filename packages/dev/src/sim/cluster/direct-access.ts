@@ -71,6 +71,6 @@ export function createQuerier(
     if (server === undefined)
       throw new Error(`'${name}' has no database. Use one of: ${[...servers.keys()].join(', ')}`)
     const database = openDatabase(createConnectionPool(server, client), client.world)
-    return [...(await database.query<Record<string, unknown>>(text, params)).rows]
+    return [...(await database.query(text, params)).rows]
   }
 }
