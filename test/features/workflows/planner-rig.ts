@@ -32,6 +32,7 @@ const error = new HoldfastError('HF_CONNECTION_LOST', { detail: 'the connection 
 
 const OUTCOMES = {
   ok: { kind: 'ok', output: encodeResult({ room: 'r1', receipt: 'c1' }, 'the result') },
+  number: { kind: 'ok', output: encodeResult(1, 'the result') },
   refused: { kind: 'refused', code: 'full', data: '' },
   failed: { kind: 'error', error, isFailure: true, mayHaveEffect: false },
   unknown: { kind: 'error', error, isFailure: true, mayHaveEffect: true },

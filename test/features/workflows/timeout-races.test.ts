@@ -48,6 +48,7 @@ for (const [kind, first] of Object.entries(KINDS))
         })
         run.receive('approved', 'ann')
         if (run.actions.length === 0) await run.claim()
+        if (kind === 'query') await run.completeWith('number')
         const performed = await run.succeed()
 
         const completes = kind.startsWith('pivot') || (isLast && rival === 'timeout')
