@@ -15,7 +15,7 @@ const PACKAGES: Readonly<Record<string, { allowed: readonly RegExp[]; bytesMax: 
   holdfast: { allowed: [CODE, /^bin\/holdfast\.js$/], bytesMax: 3_900_000 },
   'holdfast-dev': {
     allowed: [CODE, /^docs\/.+\.(md|svg|webp|json)$/, /^examples\//, /^[A-Z]+\.md$/],
-    bytesMax: 5_500_000,
+    bytesMax: 5_000_000,
   },
   'holdfast-console': {
     allowed: [/^dist\/([\w-]+\.(html|js|css|svg|woff2)|third-party-licenses\.txt)$/],
