@@ -9,7 +9,7 @@ import { PORTS, USER_ID } from './workloads.ts'
 
 const BASE_IMAGE = 'node:24-slim'
 
-const RUN_WITH_NPMRC = 'RUN --mount=type=secret,id=npmrc,target=/root/.npmrc'
+const RUN_WITH_NPMRC = 'RUN --mount=type=secret,id=npmrc'
 
 const IGNORED = [
   '# Secrets and local state',
@@ -69,6 +69,8 @@ export function generateDockerfile(read: ReadFile, entry: string): GeneratedFile
   ]
   const lines = [
     `FROM ${BASE_IMAGE} AS manifests`,
+    // The link leads nowhere unless the secret is mounted, which npm and pnpm accept.
+    'RUN ln -s /run/secrets/npmrc ~/.npmrc',
     ...(setup === undefined ? [] : [`${RUN_WITH_NPMRC} ${setup}`]),
     'WORKDIR /app',
     'COPY package.json ./',
