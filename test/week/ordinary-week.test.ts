@@ -1,6 +1,7 @@
 /** The ordinary week of `week.ts` at its full length, in virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { byLevel } from '../support/level.ts'
 import { runScript } from '../support/scripted-simulation.ts'
 import { createWeekSystem, office } from './system.ts'
 import { Vendor } from './vendor.ts'
@@ -16,7 +17,7 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
     // As in a generated deployment. The default fits a platform that allows 10 seconds, which the slow calls exceed.
     environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' },
     // This also raises the simulator's limit of steps, which thousands of items exceed.
-    maxTimerWaits: 3_000,
+    maxTimerWaits: byLevel({ push: 3_000, full: 12_000 }),
     allow: {
       errors: ['office#deliver', 'office:dispatch/send', 'office<office.due'].map((operation) => ({
         operation,

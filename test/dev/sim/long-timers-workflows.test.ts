@@ -52,8 +52,12 @@ const ORDERS: SimulateOptions = {
       w.retryUntilResolved(async () => w.client(shop).place.outcome({ id: `o${n}` })),
     ),
   finally: {
-    'every order is closed': async (check) =>
-      (await check.sql('shop')`select from log`).length === 3,
+    // One of the faults cancels runs.
+    'every order is closed or canceled': async (check) => {
+      const ended = await check.sql('shop')`select id from log union all
+        select input->>'id' from hf.job where cancel_reason is not null and error is not null`
+      return ended.length === 3
+    },
   },
 }
 
