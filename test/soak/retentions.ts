@@ -12,4 +12,9 @@ export const SHORT_RETENTIONS: readonly Patch[] = [
     original: 'ROUND_INTERVAL_MS_MIN = 600_000',
     replacement: 'ROUND_INTERVAL_MS_MIN = 20_000',
   },
+  {
+    file: 'packages/holdfast/src/model/schedules/schedule-job.ts',
+    original: 'RETENTION_MS = 7 * 86_400_000',
+    replacement: 'RETENTION_MS = 240_000',
+  },
 ]
