@@ -177,6 +177,9 @@ export class WorkRig implements AsyncDisposable {
   async enqueueForTenants(items: readonly Item[]): Promise<void> {
     const table = `hf.${this.#driver.table}`
     await this.enqueue(items.map((item) => ({ ...item, delay: '1h' })))
+    // A run is ready until its driver delays it, and a worker would first have to remove each of those turns.
+    await this.db.query(`delete from ${table}_key_turn
+      where account = '' and key in (select key from ${table} where status = 'scheduled')`)
     await this.db.query(`update ${table} set tenant = key, account = key, status = 'ready',
       wake_at = wake_at - interval '1 hour' where status = 'scheduled'`)
   }
