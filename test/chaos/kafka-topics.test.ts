@@ -702,6 +702,13 @@ test('a second deployment with the same name is refused by the group, and takes 
   await write(shop, 'b', [1], 1)
   assert.deepEqual(await shop.seen(3), { a: [1, 2], b: [1] })
   assert.equal(await twin.count(), 0)
+
+  // After a restore, the identity changes under a running instance, which must join with the new one.
+  const [{ identity }] = (await shop.ledger.query('select identity from hf.restore')).rows
+  await twin.ledger.query(`
+    create or replace function hf.database_identity() returns text language sql as $$ select '${identity}' $$;
+    update hf.restore set identity = hf.database_identity()`)
+  await waitUntil('the twin has a partition', async () => (await twin.count()) > 0)
 })
 
 test('without Kafka, a service starts and commits, health says why, and it recovers (platformatic#206)', async () => {

@@ -50,8 +50,6 @@ export class TopicConsumer {
   #partitions = 0
   /** The number of partitions when the member joined, or 0 if it has to join. */
   #joinedWith = 0
-  /** It names the database. Kafka refuses a member with another protocol, which would take partitions away. */
-  #protocol = ''
 
   constructor(options: Omit<ReaderOptions, 'positions' | 'consume'>) {
     const { context, settings, topic } = options
@@ -92,8 +90,6 @@ export class TopicConsumer {
     this.#deliver = deliver
     this.#loop.start(async () => {
       await this.prepare()
-      if (this.#joinedWith !== this.#partitions)
-        this.#protocol = `holdfast-${await this.#options.positions.readDatabaseIdentity()}`
       await this.#assign(await this.#member.run(async (member) => this.#join(member), JOIN_MS_MAX))
       await this.#recordEnds()
       await this.#member.run(async (member) => this.#commitOffsets(member), JOIN_MS_MAX)
@@ -163,9 +159,11 @@ export class TopicConsumer {
   /** Returns the assigned partitions. Added partitions are assigned only when the group's leader joins again. */
   async #join(member: Consumer): Promise<readonly number[]> {
     if (this.#joinedWith !== this.#partitions) {
+      // Kafka refuses a member with another protocol, so one with another database takes no partitions.
+      const name = `holdfast-${await this.#options.positions.readDatabaseIdentity()}`
       this.#joinedWith = this.#partitions
       member.clearMetadata()
-      await member.joinGroup({ protocols: [{ name: this.#protocol, version: 1 }] })
+      await member.joinGroup({ protocols: [{ name, version: 1 }] })
     }
     return (member.assignments ?? [])
       .flatMap(({ partitions }) => partitions)
