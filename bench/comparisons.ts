@@ -18,6 +18,11 @@ export const comparisons: readonly Comparison[] = [
         reference: { subject: 'graphile-worker' },
       },
       { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
+      {
+        label: 'against BullMQ',
+        subject: 'holdfast',
+        reference: { subject: 'bullmq, not transactional' },
+      },
     ],
   },
   {
@@ -28,6 +33,11 @@ export const comparisons: readonly Comparison[] = [
     rows: [
       { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
       { label: 'against Restate', subject: 'holdfast', reference: { subject: 'restate' } },
+      {
+        label: 'against OpenWorkflow',
+        subject: 'holdfast',
+        reference: { subject: 'openworkflow' },
+      },
     ],
   },
   {
