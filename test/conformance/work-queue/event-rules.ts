@@ -153,6 +153,8 @@ function failures(open: Open): void {
         run: (label) => assert.notEqual(label, 'a.1'),
       })
       await rig.emit('a.1 a.2 b')
+      // `a.2` may wait for the next poll, and would expire during the jump.
+      await rig.time.advance(SECOND, 2)
       await rig.time.advance(8 * DAY)
       await rig.time.advance(SECOND, 3)
       await rig.assertEvent('a.1', status, { failures: 1 })
