@@ -159,9 +159,9 @@ export class TopicConsumer {
   /** Returns the assigned partitions. Added partitions are assigned only when the group's leader joins again. */
   async #join(member: Consumer): Promise<readonly number[]> {
     if (this.#joinedWith !== this.#partitions) {
+      this.#joinedWith = this.#partitions
       // Kafka refuses a member with another protocol, so one with another database takes no partitions.
       const name = `holdfast-${await this.#options.positions.readDatabaseIdentity()}`
-      this.#joinedWith = this.#partitions
       member.clearMetadata()
       await member.joinGroup({ protocols: [{ name, version: 1 }] })
     }
