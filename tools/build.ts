@@ -7,41 +7,73 @@
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
-import { buildSync } from 'esbuild'
+import { dirname, join } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
+import { emitModules, type PackageModules } from './emit-modules.ts'
 import { collectPackagedDocs } from './packaged-docs.ts'
 
-const RUNTIME = 'packages/holdfast'
-/** The runtime's modules that are loaded by their path, and are not in its `exports`. */
-const PRIVATE_ENTRY_POINTS = [
-  'cli/main',
-  'adapters/kafka/history',
-  'adapters/kafka/topic-admin',
-  'adapters/nats/inspect',
-  'adapters/pglite/worker',
-]
+const RUNTIME: PackageModules = {
+  folder: 'packages/holdfast',
+  privateEntryPoints: [
+    'cli/main',
+    'adapters/kafka/history',
+    'adapters/kafka/topic-admin',
+    'adapters/nats/inspect',
+    'adapters/node-version-check',
+    'adapters/pglite/worker',
+  ],
+  dualEntryPoints: [
+    'adapters/frameworks/nestjs',
+    'adapters/sql-clients/drizzle',
+    'adapters/sql-clients/kysely',
+  ],
+  importMeta: {
+    // An application may bundle the runtime into an ES module, which has no `__filename`. Its main file is the best guess.
+    'import.meta.filename': `(typeof __filename === 'string' ? __filename : process.argv[1] ?? process.execPath)`,
+  },
+  output: {
+    chunkFileNames: 'chunks/[name]-[hash].js',
+    // `holdfast/clocks` also runs in browsers.
+    intro: ({ name, isEntry }) =>
+      isEntry && ['index', 'node', 'internal'].includes(name)
+        ? 'require("./adapters/node-version-check.js");'
+        : '',
+  },
+}
+
+const DEVELOPMENT_TOOLS: PackageModules = {
+  folder: 'packages/dev',
+  privateEntryPoints: [
+    'cli/sim/record/capture',
+    'cli/sim/worker',
+    'sim/database/lockstep/server-thread',
+    'sim/node/patch/watchdog-thread',
+  ],
+  importMeta: {
+    'import.meta.main': '(require.main === module)',
+    'import.meta.resolve': `((name) => require('node:url').pathToFileURL(require.resolve(name)).href)`,
+  },
+  // Several modules find others by their own location.
+  output: {
+    preserveModules: true,
+    preserveModulesRoot: 'src',
+    entryFileNames: ({ name }) => `${name.replaceAll('node_modules', 'third-party')}.js`,
+  },
+}
 
 // The runtime comes first, because the development tools compile against its declarations.
-for (const folder of [RUNTIME, 'packages/dev']) {
+for (const modules of [RUNTIME, DEVELOPMENT_TOOLS]) {
+  const { folder } = modules
   rmSync(`${folder}/dist`, { recursive: true, force: true })
-  const tsc = ['node_modules/typescript/bin/tsc', '-p', `${folder}/tsconfig.build.json`]
-  const compile = (flag: string) =>
-    execFileSync(process.execPath, [...tsc, flag], { stdio: 'inherit' })
-  if (folder === RUNTIME) bundleRuntime()
-  else compile('--removeComments')
-  compile('--emitDeclarationOnly')
+  compile(folder, '--emitDeclarationOnly')
   removeUnreachableDeclarations(folder)
+  await emitModules(modules)
   cpSync('LICENSE', `${folder}/LICENSE`)
 }
 buildConsole()
 cpSync('LICENSE', 'packages/console/LICENSE')
 rmSync('packages/create-holdfast/dist', { recursive: true, force: true })
-execFileSync(
-  process.execPath,
-  ['node_modules/typescript/bin/tsc', '-p', 'packages/create-holdfast/tsconfig.build.json'],
-  { stdio: 'inherit' },
-)
+compile('packages/create-holdfast')
 cpSync('LICENSE', 'packages/create-holdfast/LICENSE')
 writeDocs('packages/dev')
 
@@ -54,24 +86,9 @@ function writeDocs(folder: string): void {
   }
 }
 
-/** Writes each entry point to its usual place in `dist`, and the code that they share to `dist/chunks`. */
-function bundleRuntime(): void {
-  const manifest = readFileSync(`${RUNTIME}/package.json`, 'utf8')
-  const exported = Array.from(manifest.matchAll(/"\.\/src\/([^"]+)\.ts"/g), ([, path]) => path)
-  buildSync({
-    absWorkingDir: resolve(RUNTIME),
-    entryPoints: [...exported, ...PRIVATE_ENTRY_POINTS].map((path) => `src/${path}.ts`),
-    outbase: 'src',
-    outdir: 'dist',
-    chunkNames: 'chunks/[name]-[hash]',
-    bundle: true,
-    splitting: true,
-    format: 'esm',
-    platform: 'node',
-    target: 'node24',
-    packages: 'external',
-    charset: 'utf8',
-  })
+function compile(folder: string, ...flags: readonly string[]): void {
+  const tsc = ['node_modules/typescript/bin/tsc', '-p', `${folder}/tsconfig.build.json`]
+  execFileSync(process.execPath, [...tsc, ...flags], { stdio: 'inherit' })
 }
 
 /** Removes the declaration files that no entry point imports, because no user can ever read them. */

@@ -8,7 +8,7 @@ import { VERSION } from '../../packages/create-holdfast/src/manifest.ts'
 import { ROOT } from './project.ts'
 
 const REQUIRED = ['LICENSE', 'README.md', 'package.json']
-const CODE = /^dist\/(.+\.(js|d\.ts)|third-party-licenses\.txt)$/
+const CODE = /^dist\/(.+\.(m?js|d\.m?ts)|package\.json|third-party-licenses\.txt)$/
 const NEVER = /\.test\.(js|d\.ts)$|(^|\/)(\.|node_modules\/)/
 
 const PACKAGES: Readonly<Record<string, { allowed: readonly RegExp[]; bytesMax: number }>> = {

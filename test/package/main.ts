@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
+import { checkBundledEnvironments, checkUnbundledEnvironments } from './environments/run.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { checkLoading } from './loading.ts'
@@ -14,7 +15,7 @@ import { checkTemplate } from './templates.ts'
 import { checkPgBouncer, checkPnpm, checkWorkflows, checkYarn } from './toolchains.ts'
 import { followTutorial } from './tutorial.ts'
 
-/** The steps start in this order, so the long ones come first. */
+/** The steps start in this order, so the long ones come first. The part of a name before a slash selects a group. */
 const STEPS: Readonly<Record<string, () => unknown>> = {
   tutorial: async () => followTutorial(await scaffold('sql')),
   drizzle: async () => {
@@ -22,6 +23,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
     await checkImage(project)
     await checkCompiledImage(project)
   },
+  'environments/unbundled': checkUnbundledEnvironments,
+  'environments/bundled': checkBundledEnvironments,
   pnpm: checkPnpm,
   yarn: checkYarn,
   sql: async () => {
@@ -40,15 +43,16 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
 
 const selected = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(STEPS)
 const queue = selected
-  .map((name) => {
-    const step = STEPS[name] ?? assert.fail(`The steps are ${Object.keys(STEPS).join(', ')}.`)
-    return { name, step }
+  .flatMap((wanted) => {
+    const steps = Object.entries(STEPS).filter(([name]) => `${name}/`.startsWith(`${wanted}/`))
+    assert.ok(steps.length > 0, `The steps are ${Object.keys(STEPS).join(', ')}.`)
+    return steps
   })
   .values()
 
 /** All workers take their steps from the same iterator. */
 async function work(): Promise<void> {
-  for (const { name, step } of queue) {
+  for (const [name, step] of queue) {
     const startedMs = performance.now()
     try {
       await step()

@@ -6,7 +6,7 @@ import { execFile, spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import type { DatabaseClient } from '../../packages/create-holdfast/src/manifest.ts'
 import { freePorts } from '../support/free-ports.ts'
 
@@ -43,8 +43,8 @@ export interface Program extends AsyncDisposable {
   output(): string
   /** Signals the process group, as Ctrl-C does. */
   stop(): Promise<void>
-  /** Sends SIGTERM to the first process only, as a platform does, and returns its exit code. */
-  terminate(): Promise<number | null>
+  /** Sends SIGTERM or another signal to the first process only, as a platform does, and returns its exit code. */
+  terminate(signal?: NodeJS.Signals): Promise<number | null>
 }
 
 /** A running `npm run dev`. `/Press Ctrl-C/` ends the output of each start. */
@@ -80,17 +80,17 @@ export function emptyProject({
   const folder = join(mkdtempSync(join(scratch, 'project-')), 'shop')
   mkdirSync(folder)
   const env = userEnvironment(usesMachineNode)
-  if (tools !== undefined) env['PATH'] = [tools, env['PATH']].join(delimiter)
+  if (tools !== undefined) env['PATH'] = [resolve(folder, tools), env['PATH']].join(delimiter)
   return {
     folder,
     manager,
     start: (command, variables) => startProgram(command, folder, { ...env, ...variables }),
     dev: async () => startDev(manager, folder, env),
     run: async (command) =>
-      new Promise((resolve, reject) => {
+      new Promise((fulfill, reject) => {
         const options = { cwd: folder, env, timeout: TIMEOUT_MS }
         execFile('bash', ['-ec', command], options, (error, stdout, stderr) => {
-          if (error === null) resolve(stdout.trim())
+          if (error === null) fulfill(stdout.trim())
           else reject(new Error(`\`${command}\` failed in ${folder}:\n${stdout}${stderr}`))
         })
       }),
@@ -99,7 +99,8 @@ export function emptyProject({
 
 /** Removes what `npm run` has added, and keeps the machine's registry settings. */
 function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
-  const added = /^(INIT_CWD|NODE|npm_(?!config_).*|npm_config_(local_prefix|loglevel|user_agent))$/
+  const added =
+    /^(INIT_CWD|NODE|NODE_TEST_CONTEXT|npm_(?!config_).*|npm_config_(local_prefix|loglevel|user_agent))$/
   const path = (process.env['PATH'] ?? '')
     .split(delimiter)
     .filter((each) => !each.includes('node_modules/.bin'))
@@ -107,6 +108,8 @@ function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !added.test(name))),
     PATH: [...(usesMachineNode ? [] : [nodeFolder]), ...path].join(delimiter),
     NO_COLOR: '1',
+    DO_NOT_TRACK: '1',
+    NEXT_TELEMETRY_DISABLED: '1',
     npm_config_prefer_offline: 'true',
   }
 }
@@ -164,8 +167,8 @@ function startProgram(command: string, cwd: string, env: NodeJS.ProcessEnv): Pro
       await once(changes, 'change', { signal }).catch(() => undefined)
     }
   }
-  const terminate = async (): Promise<number | null> => {
-    child.kill('SIGTERM')
+  const terminate = async (signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> => {
+    child.kill(signal)
     return (await once(child, 'exit'))[0]
   }
   return { waitFor, output: () => output, stop, terminate, [Symbol.asyncDispose]: stop }

@@ -40,8 +40,9 @@ export async function checkYarn(): Promise<void> {
   const install = 'YARN_NPM_REGISTRY_SERVER=$(npm config get registry) yarn install --no-immutable'
   await project.run(`npm pkg set devDependencies.typescript=6.0.3 && ${install}`)
   assert.equal(await project.run('yarn node --version'), `v${NEWEST_NODE}`)
-  // Yarn's default is Plug'n'Play.
-  for (const script of ['sim', 'start', 'test'])
+  // Yarn's default is Plug'n'Play, under which only the runtime works.
+  await project.run(`yarn node -e "import('holdfast/node')" && yarn holdfast --help`)
+  for (const script of ['sim', 'test'])
     await assert.rejects(project.run(`yarn run ${script}`), /nodeLinker: node-modules/)
 
   writeDocumentedFile(project, '.yarnrc.yml')

@@ -81,8 +81,8 @@ export const SLOW: readonly string[] = [
 
 /** Every test file, relative to the repository's root. */
 export function allTestFiles(): readonly string[] {
-  // `npm run test:citus` runs that folder, because CI cannot install Citus.
-  const exclude = ['**/node_modules', 'test/citus']
+  // `npm run test:citus` runs `test/citus`, because CI cannot install Citus. `test/package` needs the packed packages.
+  const exclude = ['**/node_modules', 'test/citus', 'test/package']
   return [...new Set(TEST_GLOBS.flatMap((glob) => globSync(glob, { exclude }).toSorted()))]
 }
 

@@ -14,6 +14,7 @@ export {
   isHoldfastError,
   unreachable,
 } from './base/errors/index.ts'
+export { CleanupStack } from './base/async/index.ts'
 export { type Duration, durationMs } from './base/time/index.ts'
 export {
   type Abort,
@@ -354,6 +355,10 @@ export {
   type ServeOptions,
   toLineFields,
   WRAP_NETWORK,
+  assertRunsOnNode,
+  importOptional,
+  importInMainRealm,
+  mainRealm,
 } from './adapters/index.ts'
 export { toFetchResponse } from './adapters/http/mount.ts'
 export {

@@ -5,11 +5,13 @@
  * Each command imports its implementation only when it runs, so `dev` does not wait for the
  * simulator to load.
  */
+import { dirname } from 'node:path'
 import type { Command } from 'commander'
 import { addFrameworkFolder, FOLDER_ARGUMENT, JSON_OPTION } from 'holdfast/internal'
+import { assertPlatformRuns } from '../platform/index.ts'
 import { parseAppUrl } from './dev/target.ts'
 
-addFrameworkFolder(new URL('..', import.meta.url))
+addFrameworkFolder(dirname(import.meta.dirname))
 
 const TARGET_ARGUMENT = [
   '[path]',
@@ -33,8 +35,15 @@ Environment:
 Variables that are not set are read from .env, next to system.ts or in the working directory.
 All settings: node_modules/holdfast-dev/docs/reference/configuration.md`
 
+function assertIsSupported(command: string): void {
+  if (command === 'dev') assertPlatformRuns('the development server')
+  if (command === 'sim' || command === 'replay') assertPlatformRuns('the simulator')
+  if (command === 'console' || command === 'incident') assertPlatformRuns('the console')
+}
+
 /** Adds the development commands to the command line. */
 export function addCommands(cli: Command): void {
+  cli.hook('preSubcommand', (_, command) => assertIsSupported(command.name()))
   cli.commandsGroup('develop')
   cli
     .command('dev')

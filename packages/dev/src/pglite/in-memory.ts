@@ -17,6 +17,7 @@
  */
 import type { PGlite } from '@electric-sql/pglite'
 import {
+  importInMainRealm,
   type Rows,
   type RowMode,
   HoldfastError,
@@ -449,7 +450,8 @@ export class PgliteMemory {
 }
 
 async function create(files: Blob | undefined): Promise<PGlite> {
-  const { PGlite } = await import('@electric-sql/pglite')
+  const { PGlite } =
+    await importInMainRealm<typeof import('@electric-sql/pglite')>('@electric-sql/pglite')
   const settings = Object.entries(SETTINGS).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   return PGlite.create({
     startParams: [...PGlite.defaultStartParams, ...settings],

@@ -1,7 +1,7 @@
 /**
  * Loads the stub that an external service declares.
  */
-import { type ExternalService, HoldfastError } from 'holdfast/internal'
+import { type ExternalService, HoldfastError, importOptional } from 'holdfast/internal'
 import { isStub, serviceOf, type Stub } from './stub.ts'
 
 /**
@@ -11,7 +11,7 @@ import { isStub, serviceOf, type Stub } from './stub.ts'
  */
 export async function loadStub({ name, stub: url }: ExternalService): Promise<Stub | undefined> {
   if (url === undefined) return undefined
-  const exported: object = await import(/* @vite-ignore */ url.href).catch((cause: unknown) => {
+  const exported = await importOptional<object>(url.href).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: `the stub of '${name}' could not be loaded from ${url.href}: ${String(cause)}`,
       fix: 'Correct the module, or its URL in `external`.',

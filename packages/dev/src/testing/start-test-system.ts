@@ -3,6 +3,7 @@
  */
 import type { DatabaseOptions } from 'holdfast'
 import { isSystem, type System, type WorkerDeclarations, workerSystem } from 'holdfast/internal'
+import { assertPlatformRuns } from '../platform/index.ts'
 import type { TestSystem, TestSystemOptions } from './test-system.ts'
 
 /**
@@ -24,6 +25,7 @@ export async function startTestSystem(
   target: System | (WorkerDeclarations & Pick<DatabaseOptions, 'migrations'>),
   options: TestSystemOptions = {},
 ): Promise<TestSystem> {
+  assertPlatformRuns('the test kit')
   // A module that only declares a stub does not need the simulator.
   const { openTestSystem } = await import('./running-test-system.ts')
   return openTestSystem(

@@ -6,7 +6,7 @@
  */
 import { Session } from 'node:inspector'
 import { isDeepStrictEqual } from 'node:util'
-import { isPlainObject } from 'holdfast/internal'
+import { isPlainObject, mainRealm } from 'holdfast/internal'
 
 type Scopes = readonly { readonly object: Readonly<Record<string, unknown>> }[]
 
@@ -66,7 +66,7 @@ function readScopes(closure: object): Scopes {
   const slot: { closure: object; scopes: Scopes } = { closure, scopes: [] }
   const session = new Session()
   session.connect()
-  Reflect.set(globalThis, KEY, slot)
+  Reflect.set(mainRealm(), KEY, slot)
   session.post('Runtime.evaluate', { expression: `this['${KEY}']?.closure` }, (_, evaluated) => {
     const objectId = evaluated?.result.objectId ?? ''
     session.post('Runtime.getProperties', { objectId, ownProperties: true }, (_error, found) => {
@@ -78,7 +78,7 @@ function readScopes(closure: object): Scopes {
       })
     })
   })
-  Reflect.deleteProperty(globalThis, KEY)
+  Reflect.deleteProperty(mainRealm(), KEY)
   session.disconnect()
   return slot.scopes
 }

@@ -4,6 +4,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Server, ServerOptions } from 'node:https'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import type { CleanupStack } from '../base/async/index.ts'
 import { AdminApi } from '../host/admin/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import type { AdminConfig, Config } from '../host/index.ts'
@@ -42,7 +43,7 @@ export function createAdminApi(
 export async function openAdminPort(
   api: AdminApi | undefined,
   { admin }: Config,
-  resources: AsyncDisposableStack,
+  resources: CleanupStack,
 ): Promise<string | undefined> {
   if (api === undefined || admin === undefined) return undefined
   const { host, port, tls } = admin

@@ -4,15 +4,14 @@
 import { HoldfastError } from '../base/errors/index.ts'
 import type { Config, KafkaAddress } from '../host/index.ts'
 import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
-import { adapterUrl, importOptional } from './optional-module.ts'
+import { importAdapter } from './optional-module.ts'
 import type { Topic, TopicState } from './kafka/topics.ts'
 import type { NatsInspection, NatsState } from './nats/inspect.ts'
 import { CertificateFiles } from './tls/certificate-files.ts'
 
 /** Loads the optional NATS client and reads the streams. @throws HF_BROKER_*, HF_CONFIG_INVALID */
 export async function inspectNats(options: NatsInspection): Promise<NatsState> {
-  const { href } = adapterUrl('nats/inspect')
-  const { inspect } = await importOptional<typeof import('./nats/inspect.ts')>(href).catch(
+  const { inspect } = await importAdapter<typeof import('./nats/inspect.ts')>('nats/inspect').catch(
     (cause: unknown) => {
       throw new HoldfastError('HF_CONFIG_INVALID', {
         detail: 'NATS is configured, but its client is not installed',
@@ -40,7 +39,7 @@ export async function loadKafkaHistory(): Promise<typeof import('./kafka/history
 }
 
 function importKafka<Module>(name: string): Promise<Module> {
-  return importOptional<Module>(adapterUrl(`kafka/${name}`).href).catch((cause: unknown) => {
+  return importAdapter<Module>(`kafka/${name}`).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'Kafka is configured, but its client is not installed',
       fix: 'npm install @platformatic/kafka',

@@ -2,6 +2,8 @@
  * Runs a whole system on Node.js, with the configuration, network and databases that the
  * environment specifies.
  */
+import { assertRunsOnNode } from './runtime-check.ts'
+import { CleanupStack } from '../base/async/index.ts'
 import type { AccessMode } from '../execution/context/index.ts'
 import { assertTopicsHaveKafka, type BrokerFactory } from '../events/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
@@ -38,7 +40,7 @@ import {
   replicationUrlOf,
   fitPoolSizeOf,
 } from './node.ts'
-import { adapterUrl, importOptional } from './optional-module.ts'
+import { importAdapter } from './optional-module.ts'
 import type { DatabaseCredentials } from './postgres/credentials.ts'
 import { openServiceNetworks } from './service-networks.ts'
 import { withoutActiveSpan } from './telemetry/application-sdk.ts'
@@ -150,6 +152,7 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
  * process.once('SIGTERM', () => running.drain().then(() => process.exit()))
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
+  assertRunsOnNode('`serve`')
   assertKnownOptions('serve', options, SERVE_OPTIONS)
   return serveWith(system, options, undefined)
 }
@@ -214,7 +217,7 @@ async function start(
   const onTelemetry: TelemetryListener = instruments.onTelemetry
   await instruments.open()
   const network = httpNetwork()
-  const networks = new AsyncDisposableStack()
+  const networks = new CleanupStack()
   networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
   const wrapNetwork = networkWrapperOf(options)
@@ -247,13 +250,13 @@ async function start(
     metrics.observe(async () => running.inspect())
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
-      await networks.disposeAsync()
+      await networks.dispose()
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
     return { ...running, adminOrigin, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
-    await networks.disposeAsync()
+    await networks.dispose()
     throw error
   }
 }
@@ -342,8 +345,7 @@ async function loadBroker({
 }
 
 async function importBroker<Module>(name: string, packages: string): Promise<Module> {
-  const { href } = adapterUrl(`${name}/${name}`)
-  return importOptional<Module>(href).catch((cause: unknown) => {
+  return importAdapter<Module>(`${name}/${name}`).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'a broker is configured, but its client is not installed',
       fix: `npm install ${packages}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,

@@ -4,6 +4,7 @@
  * `serve` checks at startup that its internal ports are protected. A host cannot see where it is
  * mounted, so it applies the same rule to each request whose caller the transport has not verified.
  */
+import { assertRunsOnNode } from './runtime-check.ts'
 import { assertTopicsHaveKafka } from '../events/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import { allowsPlaintext, type HostOptions, type ServiceHost } from '../host/index.ts'
@@ -36,6 +37,7 @@ const UNVERIFIED = {
 export async function createServiceHost(
   options: Omit<HostOptions, 'tracer' | 'logs'> & InstrumentListeners,
 ): Promise<ServiceHost> {
+  assertRunsOnNode('`createServiceHost`')
   const { service, system, world, environment } = options
   const instruments = new Instruments({
     ...options,

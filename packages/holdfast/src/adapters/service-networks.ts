@@ -1,6 +1,7 @@
 /**
  * Gives each service of a process a network with its own identity, as the configuration specifies.
  */
+import type { CleanupStack } from '../base/async/index.ts'
 import type { Config } from '../host/index.ts'
 import { expandServiceName } from '../policy/index.ts'
 import { reportError, type TelemetryListener } from '../telemetry/index.ts'
@@ -18,7 +19,7 @@ import { mutualTlsNetwork } from './tls/tls-network.ts'
 export async function openServiceNetworks(
   { security, services, opensInternalPorts }: Config,
   shared: Network,
-  resources: AsyncDisposableStack,
+  resources: CleanupStack,
   onTelemetry: TelemetryListener,
   wrap: (network: Network) => Network = (network) => network,
 ): Promise<ReadonlyMap<string, Network>> {

@@ -2,13 +2,10 @@
  * Loads the commands of `holdfast-dev`, which a production installation does not include.
  */
 import type { Command } from 'commander'
+import { importOptional, resolveOptional } from '../adapters/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 
-/**
- * Typed as `string`, so that the compiler does not make this package depend on the development
- * package.
- */
-const ENTRY_POINT: string = 'holdfast-dev/cli'
+const ENTRY_POINT = 'holdfast-dev/cli'
 
 const DEV_COMMANDS = [
   'dev',
@@ -30,7 +27,9 @@ const DEV_COMMANDS = [
 /** Adds the development commands, or placeholders that say how to install them. */
 export async function addDevCommands(cli: Command): Promise<void> {
   if (isInstalled()) {
-    const { addCommands }: { addCommands: (cli: Command) => void } = await import(ENTRY_POINT)
+    const { addCommands } = await importOptional<{ addCommands: (cli: Command) => void }>(
+      ENTRY_POINT,
+    )
     return addCommands(cli)
   }
   cli.addHelpText('after', '\nThe package holdfast-dev adds dev, sim, console and other commands.')
@@ -50,7 +49,7 @@ export async function addDevCommands(cli: Command): Promise<void> {
 
 function isInstalled(): boolean {
   try {
-    import.meta.resolve(ENTRY_POINT)
+    resolveOptional(ENTRY_POINT)
     return true
   } catch {
     return false

@@ -17,7 +17,7 @@ import { runProgram } from './program.ts'
 process.stdout.once('error', reportOutputError).on('error', () => undefined)
 process.stderr.on('error', () => undefined)
 
-await runProgram(process.argv.slice(2))
+void runProgram(process.argv.slice(2))
 
 function reportOutputError({ code, message }: NodeJS.ErrnoException): void {
   if (code === 'EPIPE') return

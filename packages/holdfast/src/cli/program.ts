@@ -4,6 +4,7 @@
  * This package has the commands for operating a system. The others come from `holdfast-dev`.
  */
 import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { Command, CommanderError } from 'commander'
 import { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDeadLetterCommands } from './dead-letters/dead-letter-commands.ts'
@@ -129,7 +130,7 @@ export function withSubcommands(command: Command): Command[] {
 }
 
 function version(): string {
-  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
+  const manifest = readFileSync(join(import.meta.filename, '../../../package.json'), 'utf8')
   const { version: text }: { readonly version: string } = JSON.parse(manifest)
   return text
 }

@@ -5,15 +5,20 @@
  * on every machine, which matters because locations appear in the simulator's trace, and the trace
  * is hashed.
  */
+import { join, sep } from 'node:path'
+import { pathToFileURL } from 'node:url'
 
-/** The source folders of Holdfast's packages, URL-encoded as in a stack frame. */
-const frameworkFolders = [new URL('..', import.meta.url).pathname]
+/** The folders of Holdfast's packages, as they are written in stack frames. */
+const frameworkFolders = new Set<string>()
+
+addFrameworkFolder(join(import.meta.filename, '../..'))
 
 /**
  * Marks a folder as part of Holdfast, so that its stack frames are not reported as the user's code.
  */
-export function addFrameworkFolder(folder: URL): void {
-  frameworkFolders.push(folder.pathname)
+export function addFrameworkFolder(path: string): void {
+  // A frame of a CommonJS module has a path, and a frame of an ES module has a URL.
+  frameworkFolders.add(path + sep).add(pathToFileURL(path + sep).pathname)
 }
 
 /**
@@ -34,7 +39,7 @@ export function findUserLocation(stack: string | undefined): string | undefined 
 
 /** Returns true if a stack frame is in Holdfast's own code. */
 export function isFrameworkFrame(line: string): boolean {
-  return frameworkFolders.some((folder) => line.includes(folder)) && !line.includes('.test.ts')
+  return [...frameworkFolders].some((folder) => line.includes(folder)) && !line.includes('.test.ts')
 }
 
 interface Frame {

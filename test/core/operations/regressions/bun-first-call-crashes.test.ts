@@ -1,16 +1,20 @@
-/** `holdfast/node` refuses Bun and Deno when it loads, and not with a crash at the first call. */
+/** On Bun and Deno, what needs the HTTP of Node.js is refused when it starts, and does not crash at the first call. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
+import { contract, service, sql, system } from 'holdfast'
+import { mount, serve } from 'holdfast/node'
+
+const shop = system('shop', {
+  services: [service(contract('orders', {}), sql(), { handlers: {} })],
+})
 
 for (const runtime of ['Bun', 'Deno']) {
-  test(`the library names ${runtime} as the problem`, async () => {
-    const program = `process.versions.${runtime.toLowerCase()} = '1.5.0'; await import('holdfast/node')`
-    const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]
+  test(`a service names ${runtime} as the problem`, async (t) => {
+    process.versions[runtime.toLowerCase()] = '1.5.0'
+    t.after(() => delete process.versions[runtime.toLowerCase()])
+    const message = new RegExp(`needs Node\\.js, but this is ${runtime} 1\\.5\\.0`)
 
-    await assert.rejects(promisify(execFile)(process.execPath, flags), {
-      stderr: new RegExp(`needs Node 24 or later, but this is ${runtime} 1\\.5\\.0`),
-    })
+    await assert.rejects(serve(shop), { code: 'HF_CONFIG_INVALID', message })
+    await assert.rejects(mount(shop), { code: 'HF_CONFIG_INVALID', message })
   })
 }

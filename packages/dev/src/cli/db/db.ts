@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { FileLock, HoldfastError, isHoldfastError, print } from 'holdfast/internal'
+import { CleanupStack, FileLock, HoldfastError, isHoldfastError, print } from 'holdfast/internal'
 import pg from 'pg'
 import { loadEnvFile } from '../dev/env-file.ts'
 import { readDatabaseUrl, readPublicUrl } from './access.ts'
@@ -63,7 +63,7 @@ async function runSql(file: string, connectionString: string): Promise<void> {
 }
 
 /** Deletes all databases together, because the events and keys in one refer to the others. */
-export function reset({ yes = false }: { readonly yes?: boolean }): void {
+export async function reset({ yes = false }: { readonly yes?: boolean }): Promise<void> {
   const directory = findDirectory()
   const names = listDatabases(directory)
   const server = Object.keys(process.env).find(
@@ -78,8 +78,11 @@ export function reset({ yes = false }: { readonly yes?: boolean }): void {
   const what = `the data of ${names.join(', ')} and the state of the stubs`
   if (!yes) return print(`This would delete ${what}. Repeat it with --yes.`)
   const folders = names.map((name) => join(directory, 'db', name))
-  using locks = new DisposableStack()
-  for (const folder of folders) locks.adopt(lock(folder), (held) => held.release())
+  await using locks = new CleanupStack()
+  for (const folder of folders) {
+    const held = lock(folder)
+    locks.defer(() => held.release())
+  }
   // Deleting takes a while, and an interruption must not leave half a database in use.
   for (const folder of folders) remove(join(folder, 'deleted'))
   for (const folder of folders) renameSync(join(folder, 'data'), join(folder, 'deleted'))

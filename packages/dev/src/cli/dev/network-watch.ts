@@ -98,7 +98,8 @@ function callerFrames(): readonly string[] {
   Error.stackTraceLimit = limit
   return stack
     .split('\n')
-    .filter((frame) => /[ (](?:file:\/\/)?\//.test(frame) && !frame.includes(import.meta.url))
+    .filter((frame) => /[ (](?:file:\/\/)?\//.test(frame))
+    .filter((frame) => !frame.includes(import.meta.url) && !frame.includes(import.meta.filename))
 }
 
 /** Runs `before` ahead of each call of a method. Returns a function that restores the method. */

@@ -15,7 +15,8 @@ export function shouldOpenConsole(
 
 /** Opens the URL. A failure is not reported, because the banner has already printed the URL. */
 export async function openInBrowser(url: string): Promise<void> {
-  const { default: open } = await import('open')
+  // The second argument keeps the build from loading this ES module with `require`.
+  const { default: open } = await import('open', {})
   const opener = await open(url).catch(() => undefined)
   opener?.on('error', () => undefined)
 }

@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path'
 import {
+  CleanupStack,
   type Config,
   httpNetwork,
   isForeign,
@@ -40,10 +41,10 @@ export async function startStubs(
 ): Promise<RunningStubs> {
   const variables: Record<string, string> = {}
   const listeners: Listener[] = []
-  const networks = new AsyncDisposableStack()
+  const networks = new CleanupStack()
   const stop = async (): Promise<void> => {
     await Promise.allSettled(listeners.map(async (each) => each.close()))
-    await networks.disposeAsync()
+    await networks.dispose()
   }
   try {
     for (const [index, external] of system.external.entries()) {

@@ -11,11 +11,12 @@
  *   A2. Outside `runAs` there is no execution context, and the patched globals behave like the real
  *       ones.
  */
+import { join } from 'node:path'
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { addFrameworkFolder, type Timers, type World } from 'holdfast/internal'
 
 // Every part of the simulator imports this module, and none of them is the user's code in a stack trace.
-addFrameworkFolder(new URL('../..', import.meta.url))
+addFrameworkFolder(join(import.meta.dirname, '../..'))
 
 /** A process incarnation or database server on whose behalf code runs. */
 export interface ExecutionContext {
@@ -50,7 +51,7 @@ export interface ExecutionContext {
   onUnsimulatedIo(what: string, stack: string | undefined): void
 }
 
-const storage = new AsyncLocalStorage<ExecutionContext>()
+const storage = new AsyncLocalStorage<ExecutionContext | undefined>()
 
 /** The context of the `runSyncAs` call in progress, if any. */
 let syncContext: ExecutionContext | undefined
@@ -99,7 +100,8 @@ export function bindTimers(timers: Timers): Timers {
 
 /** Runs `work` and everything that it starts outside the simulation. */
 export function runOutsideSimulation<T>(work: () => T): T {
-  return storage.exit(work)
+  // On Node.js 22, `storage.exit` loses its effect when `work` enters a context.
+  return storage.run(undefined, work)
 }
 
 /**

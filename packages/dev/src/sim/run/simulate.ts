@@ -7,6 +7,7 @@
  *   Z2. All globals are restored when a simulation ends.
  */
 import { checkOverrides, HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
+import { assertPlatformRuns } from '../../platform/index.ts'
 import { installRealIoDetector } from '../node/patch/real-io-detector.ts'
 import { pgPoolPatches } from '../database/postgres-wire/pg-pool.ts'
 import { InstancePool } from '../database/instance-pool.ts'
@@ -68,6 +69,7 @@ export async function simulateEach(
   system: System,
   options: SimulateOptionsWithEngine,
 ): Promise<readonly SeedResult[]> {
+  assertPlatformRuns('the simulator')
   return runExclusively(async () =>
     runSeeds(system, options, parseSeeds(options.seeds ?? SEEDS_DEFAULT)),
   )

@@ -7,6 +7,7 @@
  *   P2. The application's server closes after the shutdown delay and before the services.
  */
 import { Server } from 'node:net'
+import { assertRunsOnNode } from '../runtime-check.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { RunningSystem } from '../../host/index.ts'
 import { assertKnownOptions, type System } from '../../model/index.ts'
@@ -56,6 +57,7 @@ export interface MountedSystem extends Omit<RunningSystem, 'origin' | 'drain'> {
  * process.once('SIGTERM', () => mounted.drain(server))
  */
 export async function mount(system: System, options: ServeOptions = {}): Promise<MountedSystem> {
+  assertRunsOnNode('`mount`')
   assertKnownOptions('mount', options, SERVE_OPTIONS)
   const requests = new PublicRequests(system)
   const running = await serveWith(system, options, (gateway) => requests.listen(gateway))

@@ -20,9 +20,8 @@
  * cache, which would run below the edge's policies; and HTTP/2, where a lost stream gives less
  * information (RFC 9113, section 8.7).
  */
-// oxlint-disable-next-line import/no-unassigned-import -- undici fails to load on old Node.js versions.
-import './node-version-check.ts'
 import type { buildConnector, Dispatcher } from 'undici'
+import { assertRunsOnNode } from '../runtime-check.ts'
 import { type Code, HoldfastError } from '../../base/errors/index.ts'
 import {
   type Abort,
@@ -107,6 +106,7 @@ export class HttpClient {
   }
 
   async #load(): Promise<OriginPools<Channel>> {
+    assertRunsOnNode('a call to a service')
     const { EnvHttpProxyAgent, Pool } = await import('undici').catch((cause: unknown) => {
       throw notSentError('the package undici cannot be loaded', cause)
     })

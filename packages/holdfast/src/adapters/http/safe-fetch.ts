@@ -11,6 +11,7 @@
  */
 import { lookup } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
+import { assertRunsOnNode } from '../runtime-check.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import { nodeTimers } from '../../base/world/index.ts'
@@ -70,6 +71,7 @@ export function safeFetch(name: string, options: SafeFetchOptions = {}): Depende
 }
 
 async function createFetch(limits: PublicCalls, env: Environment): Promise<Fetch> {
+  assertRunsOnNode('`safeFetch`')
   const [undici, isAllowed] = await Promise.all([import('undici'), createAddressCheck(env)])
   const checkedLookup: LookupFunction = (host, options, callback) =>
     lookup(host, { ...options, all: true }, (error, found) => {

@@ -2,6 +2,7 @@
  * Connects the services of a process to their metrics destinations. Libraries are loaded only for
  * the destinations in use, and without any, nothing is recorded.
  */
+import type { CleanupStack } from '../../base/async/index.ts'
 import { listLoadedFeatures } from '../../features/loader/index.ts'
 import type { Config } from '../../host/index.ts'
 import {
@@ -41,7 +42,7 @@ export interface Metrics {
 interface Source extends MetricsOptions {
   readonly services: readonly Service[]
   readonly measure: () => Promise<readonly GaugeValue[]>
-  readonly resources: AsyncDisposableStack
+  readonly resources: CleanupStack
 }
 
 /** The longest that shutdown waits for the last export. */
@@ -54,7 +55,7 @@ const FLUSH_MS_MAX = 3_000
  */
 export async function openMetrics(
   options: MetricsOptions,
-  resources: AsyncDisposableStack,
+  resources: CleanupStack,
 ): Promise<Metrics> {
   const { system, config, environment } = options
   const settings = readMetricsSettings(environment, config.internalHost, findRegistrations())
@@ -102,7 +103,7 @@ function joinSdk({ system, services, measure, resources }: Source): TelemetryLis
   resources.defer(() => close?.())
   return (event) => {
     const provider = record === undefined ? findRegistrations()?.metrics : undefined
-    if (provider !== undefined && !resources.disposed) {
+    if (provider !== undefined && !resources.isDisposed) {
       const sink = createMeterSink(provider, measure)
       close = () => sink.close()
       record = createRecorder(system, services, sink)

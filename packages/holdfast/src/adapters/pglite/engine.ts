@@ -8,7 +8,7 @@
  */
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
-import { adapterUrl } from '../optional-module.ts'
+import { adapterFile } from '../optional-module.ts'
 import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
 
 /** The job that a worker thread is started with. */
@@ -61,12 +61,11 @@ export async function createTemplate(target: string, thread: 'own' | 'main'): Pr
  * in the current thread.
  */
 export function hasWorkerFile(): boolean {
-  // `import.meta` is empty in a CommonJS bundle.
-  return URL.canParse(import.meta.url) && existsSync(workerFile())
+  return existsSync(workerFile())
 }
 
-function workerFile(): URL {
-  return adapterUrl('pglite/worker')
+function workerFile(): string {
+  return adapterFile('pglite/worker')
 }
 
 interface PendingRequest {

@@ -6,9 +6,9 @@
  * copied, and PostgreSQL loads a library when a statement first needs it, as it does on a server.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { dirname, join, resolve } from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { resolveOptional } from '../optional-module.ts'
 import { filesInArchive } from './untar.ts'
 
 /** The part of PGlite that installing needs. */
@@ -45,7 +45,7 @@ export function librariesFor(sql: string): readonly string[] | undefined {
 }
 
 function readBundles(): ReadonlyMap<string, Buffer> {
-  const own = fileURLToPath(new URL('.', import.meta.resolve('@electric-sql/pglite')))
+  const own = dirname(resolveOptional('@electric-sql/pglite'))
   // With pnpm, the application's packages are not beside PGlite.
   const scopes = [join(own, '../..'), resolve('node_modules/@electric-sql')]
   const packages = scopes

@@ -54,6 +54,11 @@ export class FileLock {
   static acquire(path: string): FileLock {
     // Loaded lazily, because Node.js before 24.15 prints an experimental warning for this module.
     const sqlite = process.getBuiltinModule('node:sqlite')
+    if (sqlite === undefined)
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: 'an embedded database in a folder needs Node.js 22.13 or later',
+        fix: 'Upgrade Node.js, or set DATABASE_URL to a PostgreSQL server.',
+      })
     const database = new sqlite.DatabaseSync(`${path}.held`)
     try {
       // Nothing is ever written, so the journal does not need a file.

@@ -3,6 +3,8 @@
  * PostgreSQL server do not need it.
  */
 import { readFileSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
+import { resolveOptional } from '../optional-module.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 
 /**
@@ -12,7 +14,7 @@ import { HoldfastError } from '../../base/errors/index.ts'
  */
 export function pgliteManifest(): URL {
   try {
-    return new URL('../package.json', import.meta.resolve('@electric-sql/pglite'))
+    return new URL('../package.json', pathToFileURL(resolveOptional('@electric-sql/pglite')))
   } catch (cause) {
     throw new HoldfastError('HF_DB_UNREACHABLE', {
       detail: 'an embedded database needs the package @electric-sql/pglite, which is not installed',

@@ -8,7 +8,7 @@
 import { existsSync, mkdirSync, openAsBlob, renameSync, rmSync } from 'node:fs'
 import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { importOptional } from '../optional-module.ts'
+import { importInMainRealm } from '../main-realm.ts'
 import { installExtensions } from './extensions.ts'
 import { untar } from './untar.ts'
 
@@ -85,5 +85,5 @@ async function create(
 }
 
 async function importPglite(): Promise<typeof import('@electric-sql/pglite')> {
-  return importOptional('@electric-sql/pglite')
+  return importInMainRealm('@electric-sql/pglite')
 }

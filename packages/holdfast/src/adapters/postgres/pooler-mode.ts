@@ -2,6 +2,7 @@
  * Reports whether a URL leads to a pooler, for diagnostics. Holdfast's behavior does not depend on
  * the pooler's mode.
  */
+import { CleanupStack } from '../../base/async/index.ts'
 import { databaseError } from '../../db/index.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
@@ -18,9 +19,12 @@ const ROUNDS = 5
 /** Opens two connections and changes nothing. @throws HF_DB_*, HF_CONFIG_INVALID (effect none) */
 export async function detectPoolerMode(options: PostgresOptions): Promise<PoolerMode> {
   const connector = new Connector(options)
-  using opened = new DisposableStack()
-  const open = async (): Promise<PgConnection> =>
-    opened.adopt(await connector.open(CONNECT_MS_MAX), (each) => each.destroy())
+  await using opened = new CleanupStack()
+  const open = async (): Promise<PgConnection> => {
+    const connection = await connector.open(CONNECT_MS_MAX)
+    opened.defer(() => connection.destroy())
+    return connection
+  }
   const first = await open()
   if (first.session?.isPooled !== true) return 'direct'
   const connections = [first, await open()]

@@ -25,7 +25,7 @@ import { checkKafka } from './kafka.ts'
 import { checkNats } from './nats.ts'
 import { checkSharding } from './shards.ts'
 
-const NODE_VERSION_MIN = 24
+const NODE_VERSION_MIN = 22
 
 /** The age at which a running service also reports a transaction. */
 const TRANSACTION_AGE_MS_MAX = 60_000

@@ -44,9 +44,9 @@ const invalidFiles: Readonly<
   enum: [
     `enum State { open }`,
     /failed to load \(enum\/system\.ts:1\)/,
-    /without enum.*--import tsx/,
+    /without enum.*--save-dev tsx/,
   ],
-  decorator: [`@sealed class Mailer {}`, /failed to load/, /^Node cannot run.*--import tsx/],
+  decorator: [`@sealed class Mailer {}`, /failed to load/, /^Node cannot run.*--save-dev tsx/],
 }
 
 for (const [name, [text, message, fix]] of Object.entries(invalidFiles)) {

@@ -3,13 +3,14 @@
  */
 import { existsSync, statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
-import { basename, join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { join, resolve } from 'node:path'
 import { configOf, isPool, readPool, type ServeOptions } from '../../adapters/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Config } from '../../host/index.ts'
 import { type Environment, findSystem, type System, WORKER } from '../../model/index.ts'
-import { findUserLocation } from '../../telemetry/index.ts'
+import { importUserModule } from './import-user-module.ts'
+
+const EXTENSIONS = ['ts', 'js', 'mjs', 'cjs']
 
 const optionsBySystem = new WeakMap<System, ServeOptions>()
 
@@ -55,9 +56,9 @@ export function projectConfig(system: System, environment?: Environment): Config
  */
 export async function findSystemFile(path: string): Promise<string> {
   if (statSync(path, { throwIfNoEntry: false })?.isFile() === true) return resolve(path)
-  const hasSystem = ['ts', 'js', 'mjs'].some((each) => existsSync(join(path, `system.${each}`)))
-  const pattern = hasSystem ? /^system\.(ts|js|mjs)$/ : /^jobs\.(ts|js|mjs)$/
-  return findFile(path, (name) => pattern.test(name), 'system.ts or jobs.ts')
+  const hasSystem = EXTENSIONS.some((each) => existsSync(join(path, `system.${each}`)))
+  const names = EXTENSIONS.map((each) => `${hasSystem ? 'system' : 'jobs'}.${each}`)
+  return findFile(path, (name) => names.includes(name), 'system.ts or jobs.ts')
 }
 
 /** Finds the only file in a folder whose name matches. `description` names it in error messages. */
@@ -74,7 +75,7 @@ export async function findFile(
     })
   })
   // Prefer the TypeScript source, because compiled output next to it may be out of date.
-  const isCompiled = (name: string): boolean => names.includes(name.replace(/\.m?js$/, '.ts'))
+  const isCompiled = (name: string): boolean => names.includes(name.replace(/\.[cm]?js$/, '.ts'))
   const found = names.filter((name) => matches(name) && (name.endsWith('.ts') || !isCompiled(name)))
   const [name] = found
   if (name === undefined)
@@ -86,41 +87,4 @@ export async function findFile(
     detail: `${folder} has ${found.toSorted().join(' and ')}, but only one can be used`,
     fix: 'Specify the file instead of the folder, or move the other files elsewhere.',
   })
-}
-
-/**
- * Imports a module of the user's project, and converts a failure to an error that suggests a fix.
- */
-export async function importUserModule(file: string): Promise<Readonly<Record<string, unknown>>> {
-  try {
-    // A module's namespace is a record of its exports.
-    return (await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>
-  } catch (cause) {
-    const location = cause instanceof Error ? findUserLocation(cause.stack) : undefined
-    const where = location === undefined ? '' : ` (${location})`
-    if (cause instanceof HoldfastError) {
-      const { code, detail, fix } = cause
-      throw new HoldfastError(code, { detail: `${detail}${where}`, fix })
-    }
-    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-      detail: `${basename(file)} failed to load${where}`,
-      fix: suggestFix(cause),
-      cause,
-    })
-  }
-}
-
-/** Suggests a fix for the most common reasons that Node rejects a file that an editor accepts. */
-function suggestFix(cause: unknown): string {
-  const code: unknown = Reflect.get(Object(cause), 'code')
-  const tsx = 'If the project needs tsx, run the command with NODE_OPTIONS="--import tsx".'
-  if (code === 'ERR_MODULE_NOT_FOUND' && !('url' in Object(cause)))
-    return `Install the missing package. ${tsx}`
-  if (code === 'ERR_MODULE_NOT_FOUND' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
-    return `Include the file extension in the import, as Node requires: \`./contract.ts\`. ${tsx}`
-  if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return `Rewrite the file without enums, namespaces and parameter properties. Node only strips types. ${tsx}`
-  // Node also reports decorators, and `import` in a CommonJS project, as syntax errors.
-  if (cause instanceof SyntaxError) return `Node cannot run the file as it is written. ${tsx}`
-  return 'Correct the file. Running it with `node` fails too.'
 }

@@ -69,9 +69,9 @@ const noop = (): void => {}
 
 /**
  * Loads `node:sqlite` without the warning that Node.js prints before 24.15, since it is only being
- * patched.
+ * patched. Before 22.13, the module needs a flag.
  */
-function loadSqlite(): typeof import('node:sqlite') {
+function loadSqlite(): typeof import('node:sqlite') | undefined {
   const warn: unknown = Reflect.get(process, 'emitWarning')
   Reflect.set(process, 'emitWarning', noop)
   try {
@@ -83,7 +83,6 @@ function loadSqlite(): typeof import('node:sqlite') {
 
 /** Returns a patch for each forbidden API. */
 export function forbiddenApiPatches(): readonly Patch[] {
-  const { DatabaseSync } = loadSqlite()
   return [
     ...WRITE_FUNCTIONS.flatMap((key) => [
       forbid(nodeFs, `${key}Sync`, () => FILE_VIOLATION),
@@ -91,26 +90,32 @@ export function forbiddenApiPatches(): readonly Patch[] {
       forbid(nodeFs.promises, key, () => FILE_VIOLATION),
     ]),
     forbid(nodeFs, 'openSync', ([, flags]) => (isReadOnly(flags) ? undefined : FILE_VIOLATION)),
-    // A module that has already imported the class holds the real one, so its methods are patched
-    // instead.
-    ...(['exec', 'prepare'] as const).map((key) =>
-      forbid(DatabaseSync.prototype, key, (_, database) =>
-        database instanceof DatabaseSync && database.location() === null
-          ? undefined
-          : DATABASE_VIOLATION,
-      ),
-    ),
+    ...sqlitePatches(),
     forbid(nodeFs, 'createReadStream', () => 'streamed a real file (`readFile` is simulated)'),
     forbid(nodeFs, 'createWriteStream', () => FILE_VIOLATION),
     ...CHILD_PROCESS_FUNCTIONS.map((key) => forbid(nodeChild, key, () => PROCESS_VIOLATION)),
     // `promisify(execFile)` and `cluster` hold the real functions, which all end in this method.
     forbid(nodeChild.ChildProcess.prototype, 'spawn', () => PROCESS_VIOLATION),
-    forbid(process, 'execve', () => PROCESS_VIOLATION),
+    ...('execve' in process ? [forbid(process, 'execve', () => PROCESS_VIOLATION)] : []),
     ...networkPatches(),
     forbid(nodeV8, 'writeHeapSnapshot', () => FILE_VIOLATION),
     forbid(nodeThreads, 'Worker', () => THREAD_VIOLATION),
     forbid(process, 'dlopen', (args) => `loaded the native addon ${addonName(args)}`),
   ]
+}
+
+/** A module that has already imported the class holds the real one, so its methods are patched instead. */
+function sqlitePatches(): readonly Patch[] {
+  const DatabaseSync = loadSqlite()?.DatabaseSync
+  // Before Node.js 22.16, a database does not say whether it is in memory.
+  if (DatabaseSync === undefined || !('location' in DatabaseSync.prototype)) return []
+  return ['exec', 'prepare'].map((key) =>
+    forbid(DatabaseSync.prototype, key, (_, database) =>
+      database instanceof DatabaseSync && database.location() === null
+        ? undefined
+        : DATABASE_VIOLATION,
+    ),
+  )
 }
 
 /** Blocks the ways to the real network that `../sockets` does not simulate. */

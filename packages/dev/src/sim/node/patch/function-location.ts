@@ -2,6 +2,7 @@
  * Finds the source location of a function through the V8 inspector, since JavaScript does not
  * expose it.
  */
+import { mainRealm } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
 
 /**
@@ -37,7 +38,7 @@ function inspect(fn: object): string | undefined {
   const session = new (process.getBuiltinModule('node:inspector').Session)()
   let definition: string | undefined
   session.connect()
-  Reflect.set(globalThis, GLOBAL_NAME, fn)
+  Reflect.set(mainRealm(), GLOBAL_NAME, fn)
   try {
     // A session with the current thread calls back synchronously.
     session.post('Runtime.evaluate', { expression: GLOBAL_NAME }, (_, { result }) => {
@@ -56,7 +57,7 @@ function inspect(fn: object): string | undefined {
       })
     })
   } finally {
-    Reflect.deleteProperty(globalThis, GLOBAL_NAME)
+    Reflect.deleteProperty(mainRealm(), GLOBAL_NAME)
     session.disconnect()
   }
   return definition

@@ -13,10 +13,10 @@
  *   M2. An incarnation that requires a module late or repeatedly gets its own instance, regardless
  *       of which processes have started since.
  */
-import Module, { registerHooks } from 'node:module'
+import Module from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { type ExecutionContext, currentExecutionContext } from '../../kernel/current-process.ts'
-import { isFrameworkFrame } from 'holdfast/internal'
+import { importOptional, isFrameworkFrame } from 'holdfast/internal'
 
 const TAG = /\?holdfast=\d+$/
 
@@ -47,7 +47,7 @@ export function sharedPackages(): readonly string[] {
 /** Installs the loader hooks and returns a function that removes them. */
 export function installModuleHooks(isolated: readonly string[]): () => void {
   const isShared = createSharedPredicate(isolated)
-  const hooks = registerHooks({
+  const hooks = Module.registerHooks({
     resolve: (specifier, context, next) => {
       isInRequireShortcut = false
       const resolved = next(specifier, context)
@@ -131,8 +131,7 @@ export async function importFresh(entry: URL): Promise<Readonly<Record<string, u
     caches.set(actor, {})
     tags.set(actor, tag)
   }
-  // A module namespace is a record of its exports.
-  return (await import(entry.href + tag)) as Readonly<Record<string, unknown>>
+  return importOptional(entry.href + tag)
 }
 
 function createSharedPredicate(isolated: readonly string[]): (url: string) => boolean {

@@ -8,10 +8,11 @@
  * Limitation: a worker thread has only a copy of the environment, so it keeps the time zone of the
  * host process.
  */
+import { mainRealm } from 'holdfast/internal'
 
 /** Switches the host process to UTC and returns a function that restores the previous time zone. */
 export function switchToUtc(): () => void {
-  const { env } = process
+  const { env } = mainRealm().process
   const original = env['TZ']
   env['TZ'] = 'UTC'
   return () => {

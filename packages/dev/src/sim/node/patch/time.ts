@@ -2,10 +2,12 @@
  * Patches `Date`, `performance.now` and the `process` clocks to read the calling process's
  * simulated clock.
  */
+import { mainRealm } from 'holdfast/internal'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
 
 const RealDate = globalThis.Date
+const MainRealmDate = mainRealm().Date
 const realNow = RealDate.now
 const realPerformanceNow = performance.now.bind(performance)
 const realUptime = process.uptime.bind(process)
@@ -23,6 +25,8 @@ export function timePatches(): readonly Patch[] {
     { target: globalThis, key: 'Date', value: simulatedDate() },
     // This covers code that holds a reference to the real `Date`.
     { target: RealDate, key: 'now', value: now },
+    // PGlite reads this one, which under Jest is not the test's.
+    { target: MainRealmDate, key: 'now', value: now },
     { target: performance, key: 'now', value: monotonic },
     { target: process, key: 'hrtime', value: Object.assign(hrtime, { bigint: hrtimeBigint }) },
     { target: process, key: 'uptime', value: uptime },

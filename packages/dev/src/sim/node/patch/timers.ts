@@ -4,6 +4,7 @@
 import nodeTimers from 'node:timers'
 import nodeTimersPromises from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { mainRealm } from 'holdfast/internal'
 import {
   type ExecutionContext,
   currentExecutionContext,
@@ -46,6 +47,8 @@ export function timerPatches(): readonly Patch[] {
   return [
     ...Object.entries(replacements).flatMap(([key, value]) => [
       { target: globalThis, key, value },
+      // PGlite uses this one, which under Jest is not the test's.
+      { target: mainRealm(), key, value },
       { target: nodeTimers, key, value },
     ]),
     { target: nodeTimersPromises, key: 'setTimeout', value: delay },

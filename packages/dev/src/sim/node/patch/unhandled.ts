@@ -6,12 +6,15 @@
  * it runs. An error in a simulated process crashes that incarnation. Any other error goes to the
  * original listeners.
  */
+import { mainRealm } from 'holdfast/internal'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 
 const EVENTS = ['unhandledRejection', 'uncaughtException'] as const
 
 /** Replaces the listeners and returns a function that restores them. */
 export function installUnhandledErrorListeners(): () => void {
+  // Under Jest, the global `process` is a copy that receives no events.
+  const { process } = mainRealm()
   const restores = EVENTS.map((event) => {
     // The cast is safe: listeners for both events take the error first, and all arguments are
     // forwarded.

@@ -18,7 +18,7 @@ import { closeSync, openSync, writeSync } from 'node:fs'
 import { url as inspectorUrl } from 'node:inspector'
 import { devNull } from 'node:os'
 import { isMainThread, Worker } from 'node:worker_threads'
-import { HoldfastError, findUserLocation } from 'holdfast/internal'
+import { HoldfastError, findUserLocation, mainRealm } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
 import { findStalledProcess } from './stalled.ts'
 import { toOriginalStack } from '../loader/compile.ts'
@@ -115,7 +115,7 @@ function start(): void {
     const holdfastWatchdog: WatchdogData = { counters, activity, progress, canPause: isMainThread }
     thread = new Worker(THREAD, { workerData: { holdfastWatchdog }, execArgv: [] })
     thread.on('message', rejectWait).unref()
-    Reflect.set(globalThis, Symbol.for(STALLED), inspectStack)
+    Reflect.set(mainRealm(), Symbol.for(STALLED), inspectStack)
   }
   beat()
   // The timer also keeps the process alive, so a promise that nothing can resolve is reported too.

@@ -1,0 +1,50 @@
+import { readFile } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Test } from '@nestjs/testing'
+import { job } from 'holdfast'
+import { jwt } from 'holdfast/jwt'
+import { HoldfastModule } from 'holdfast/nestjs'
+import { startWorker } from 'holdfast/node'
+import { z } from 'zod'
+import { AppModule, OrdersController } from './app.module'
+import { pool } from './program'
+import { defineTests } from './test-kit'
+
+jest.setTimeout(120_000)
+
+test('the adapters load', () => {
+  expect([typeof jwt, typeof HoldfastModule]).toEqual(['function', 'function'])
+})
+
+test('the application runs its work on PostgreSQL', async () => {
+  const app = await (await Test.createTestingModule({ imports: [AppModule] }).compile()).init()
+
+  await app.get(OrdersController).place('flaky')
+
+  const effects = `select name from effects where name <> 'tick' order by name`
+  while ((await pool.query(effects)).rows.length < 2) await sleep(100)
+  expect((await pool.query(effects)).rows).toEqual([
+    { name: 'canceled flaky' },
+    { name: 'receipt flaky 2020' },
+  ])
+  await app.close()
+})
+
+test("an error of Node.js keeps its message, although it is not an instance of the test's `Error`", async () => {
+  const read = job({
+    name: 'read',
+    input: z.string(),
+    retry: { maxAttempts: 1 },
+    run: async ({ input }) => void (await readFile(input)),
+  })
+  const worker = await startWorker({ jobs: [read] })
+
+  const { id } = await worker.jobs.enqueue(read, 'missing.txt')
+
+  while ((await worker.jobs.get(read, id))?.status !== 'failed') await sleep(100)
+  const failed = await worker.jobs.get(read, id)
+  await worker.drain()
+  expect(JSON.stringify(failed)).toContain('no such file')
+})
+
+defineTests(test)

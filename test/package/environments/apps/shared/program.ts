@@ -1,0 +1,39 @@
+/**
+ * The program that runs in every environment. Each one starts its worker, and serves `placeOrder` as POST /orders/:id.
+ */
+import { fromPg, jobsIn, startWorker, workflowsIn } from 'holdfast/node'
+import pg from 'pg'
+import { booking, sendReceipt, tick, vendor } from './jobs'
+
+export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: 2 })
+
+/** Returns the function that stops the program. */
+export async function start(): Promise<() => Promise<void>> {
+  const worker = await startWorker({
+    pool,
+    jobs: [sendReceipt],
+    workflows: [booking],
+    schedules: [tick],
+    dependencies: [vendor],
+  })
+  return async () => {
+    console.log('program is draining')
+    await worker.drain()
+    await pool.end()
+    console.log('program has drained')
+  }
+}
+
+export async function placeOrder(orderId: string): Promise<void> {
+  const client = await pool.connect()
+  try {
+    await client.query('begin')
+    await client.query('insert into orders values ($1)', [orderId])
+    const placedAt = new Date('2020-06-01')
+    await jobsIn(fromPg(client)).enqueue(sendReceipt, { orderId, placedAt })
+    await workflowsIn(fromPg(client)).start(booking, orderId)
+    await client.query(orderId === 'rolled-back' ? 'rollback' : 'commit')
+  } finally {
+    client.release()
+  }
+}

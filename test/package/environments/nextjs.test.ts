@@ -1,0 +1,28 @@
+/**
+ * Next.js runs the program after `next build`. It bundles Holdfast once for the worker and once for the routes.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkProgram, install, startDatabase } from './environment.ts'
+import { VERSIONS } from './versions.ts'
+
+test('the standalone server runs the program', async () => {
+  const project = await install(
+    [
+      `node@${VERSIONS.node} next@${VERSIONS.next} typescript@${VERSIONS.typescript}`,
+      'react@19 react-dom@19 @types/{node@22,react@19,pg@8}',
+    ],
+    'nextjs',
+  )
+  await using database = await startDatabase()
+
+  const output = await project.run(`
+    rm test-kit.ts
+    echo "export default { output: 'standalone' }" > next.config.mjs
+    next build 2>&1`)
+
+  assert.doesNotMatch(output, /warning/i)
+  const command =
+    'env NEXT_MANUAL_SIG_HANDLE=true HOSTNAME=127.0.0.1 node .next/standalone/server.js'
+  await checkProgram(project, command, database.url)
+})

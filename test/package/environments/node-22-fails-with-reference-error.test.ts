@@ -1,0 +1,53 @@
+/**
+ * The oldest supported Node.js runs an application of ES modules, the operator's commands and the test kit.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkProgram, DEV_PACKAGE, install, startDatabase } from './environment.ts'
+import { VERSIONS } from './versions.ts'
+
+const project = await install([`node@${VERSIONS.oldestNode}`, 'tsx@4', DEV_PACKAGE])
+await project.run('npm pkg set type=module')
+assert.equal(await project.run('node --version'), `v${VERSIONS.oldestNode}`)
+
+test("the program and the operator's commands run", async () => {
+  await using database = await startDatabase()
+  const holdfast = (args: string) => project.run(`DATABASE_URL='${database.url}' holdfast ${args}`)
+
+  await holdfast('migrate')
+  await checkProgram(project, 'node --import tsx server.ts', database.url)
+
+  assert.match(await holdfast('workflows show booking flaky'), /compensated/)
+  assert.match(await holdfast('doctor || true'), /pass.*Node\.js 22/i)
+})
+
+test('the test kit runs', async () => {
+  const tests = `import { test } from 'node:test'; import { defineTests } from './test-kit'; defineTests(test)`
+
+  assert.match(await project.run(`node --import tsx --input-type=module -e "${tests}"`), /pass 3/)
+})
+
+test('`import` and `require` reach the same Holdfast, also where `require` cannot load ES modules', async () => {
+  const names =
+    'holdfast{,/node,/auth,/http,/jwt,/express} holdfast-dev/{testing,tokens,sim,map,check}'
+
+  await project.run(`node --no-experimental-require-module both-formats.mjs ${names}`)
+})
+
+for (const command of ['dev', 'sim'])
+  test(`\`holdfast ${command}\` says that it needs Node.js 24`, async () => {
+    await assert.rejects(
+      project.run(`holdfast ${command}`),
+      /needs Node\.js 24 or later, but this is 22/,
+    )
+  })
+
+test('an older Node.js is named as the problem', async () => {
+  const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.1.0'})`
+
+  for (const program of [`-e "require('holdfast/node')"`, 'node_modules/.bin/holdfast'])
+    await assert.rejects(
+      project.run(`node --import "${pretend}" ${program}`),
+      /Holdfast needs Node\.js 22 or later, but this is 20\.1\.0/,
+    )
+})

@@ -1,0 +1,26 @@
+/**
+ * Runs the tests of the environments. They run at the same time, because each spends long waiting for a lease to expire.
+ */
+import { emptyProject } from '../project.ts'
+
+const UNBUNDLED = [
+  'node-22-fails-with-reference-error',
+  'bun-is-refused-although-it-works',
+  'commonjs-project-cannot-import-holdfast',
+]
+const BUNDLED = ['commonjs-bundle-crashes-on-load', 'nextjs']
+
+/** Checks Node.js 22, Bun, and NestJS with CommonJS and Jest. */
+export async function checkUnbundledEnvironments(): Promise<void> {
+  await runTests(UNBUNDLED)
+}
+
+/** Checks esbuild, webpack and Next.js. */
+export async function checkBundledEnvironments(): Promise<void> {
+  await runTests(BUNDLED)
+}
+
+async function runTests(names: readonly string[]): Promise<void> {
+  const files = names.map((name) => `'${import.meta.dirname}/${name}.test.ts'`).join(' ')
+  console.log(await emptyProject().run(`node --test --test-concurrency=${names.length} ${files}`))
+}
