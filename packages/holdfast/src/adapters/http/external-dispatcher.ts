@@ -40,7 +40,10 @@ export function createExternalDispatcher(
   }
   return new undici.EnvHttpProxyAgent({
     ...options,
-    connectTimeout: timeout,
+    // Many proxies allow CONNECT only to port 443, so plain HTTP is forwarded instead.
+    proxyTunnel: false,
+    proxyTls: { timeout },
+    requestTls: { timeout },
     // Without the factories, the pools that connect to the proxy would have undici's own limits.
     factory: (url, given) => new undici.Pool(url, Object.assign({}, options, given)),
     clientFactory: (url, given) =>
