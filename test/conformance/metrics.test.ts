@@ -189,6 +189,43 @@ for (const protocol of ['http/json', 'http/protobuf']) {
   })
 }
 
+for (const [temporality, code, later] of [
+  ['cumulative', 2, 1],
+  ['delta', 1, 0],
+] as const) {
+  test(`with ${temporality} temporality, a request counts as ${later} in later exports`, async () => {
+    const bodies: string[] = []
+    using collector = await startCollector((request, response) => {
+      void readText(request).then((body) => {
+        if (body.includes('notes/save')) bodies.push(body)
+        return response.end()
+      })
+    })
+    await using running = await start({
+      OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
+      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
+      OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE: temporality,
+      OTEL_METRIC_EXPORT_INTERVAL: '100',
+    })
+    await send(`${running.origin}/notes`, { id: 'reserved' })
+    const findFirst = (): string | undefined =>
+      bodies.find((body) => body.includes('rpc.server.call.duration'))
+    await waitFor('the request is exported', () => findFirst() !== undefined)
+    await running.drain()
+
+    for (const [body = '', count] of [
+      [findFirst(), 1],
+      [bodies.at(-1), later],
+    ] as const) {
+      const all = JSON.parse(body).resourceMetrics[0].scopeMetrics[0].metrics
+      const find = (name: string) => all.find((each: { name: string }) => each.name === name)
+      const { sum } = find('holdfast.requests')
+      assert.deepEqual([sum.aggregationTemporality, sum.dataPoints[1].asDouble], [code, count])
+      assert.equal(find('rpc.server.call.duration')?.histogram.dataPoints[0].count ?? 0, count)
+    }
+  })
+}
+
 test('a collector that never responds holds up neither requests nor the shutdown', async () => {
   let exports = 0
   using collector = await startCollector(() => (exports += 1))

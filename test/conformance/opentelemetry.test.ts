@@ -164,7 +164,7 @@ test('invalid variables are reported together, without their secrets', async () 
   const environment = {
     HOLDFAST_LOG_LEVEL: 'loud',
     OTEL_TRACES_EXPORTER: 'otlp',
-    OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc',
+    OTEL_EXPORTER_OTLP_PROTOCOL: 'thrift',
     OTEL_EXPORTER_OTLP_HEADERS: 's3cr3t',
   }
 

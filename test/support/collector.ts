@@ -9,16 +9,19 @@ import { buffer } from 'node:stream/consumers'
 export interface Collector extends Disposable {
   readonly origin: string
   readonly exports: readonly { readonly headers: IncomingHttpHeaders; readonly body: Buffer }[]
+  readonly metricExports: readonly Buffer[]
 }
 
-/** Starts a collector that keeps trace exports. With `isHung`, it never responds to them. */
+/** Starts a collector that keeps its exports. With `isHung`, it never responds to those of traces. */
 export async function startCollector({ isHung = false } = {}): Promise<Collector> {
   const exports: Collector['exports'][number][] = []
+  const metricExports: Buffer[] = []
   const server = createServer((request, response) => {
     buffer(request).then(
       (body) => {
         const isTraces = request.url === '/v1/traces'
         if (isTraces) exports.push({ headers: request.headers, body })
+        if (request.url === '/v1/metrics') metricExports.push(body)
         return isTraces && isHung ? undefined : response.end()
       },
       () => response.destroy(),
@@ -28,6 +31,7 @@ export async function startCollector({ isHung = false } = {}): Promise<Collector
   return {
     origin: `http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}`,
     exports,
+    metricExports,
     [Symbol.dispose]: () => server.close().closeAllConnections(),
   }
 }

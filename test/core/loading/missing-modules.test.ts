@@ -87,9 +87,46 @@ test("a bundle records its spans in the application's SDK", async (t) => {
   assert.doesNotMatch(output, /Warning/)
 })
 
-test('a bundle whose SDK is registered after startup warns once, and then records spans', async (t) => {
+test('a bundle whose SDK is registered after startup loses no span', async (t) => {
   const output = await runBundle(t, 'const running = await start(); register()')
 
-  assert.equal(output.match(/Holdfast drops its spans/g)?.length, 1, output)
-  assert.match(output, /^span POST \//m)
+  assert.equal(output.match(/^span POST \//gm)?.length, 2, output)
+})
+
+test("a missing exporter stops the start, unless the endpoint may be meant for the application's SDK", async (t) => {
+  const output = await runBundle(
+    t,
+    `import { metrics } from '@opentelemetry/api'
+    async function attempt(name, variables) {
+      const reported = []
+      const onTelemetry = (event) => event.type === 'error' && reported.push(event.operation)
+      const all = { ...environment, OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1', ...variables }
+      await serve(system('shop', { services }), { environment: all, onTelemetry }).then(
+        (started) => started.drain().then(() => console.log(name + ': started', reported)),
+        (error) => console.log(name + ':', error.code, error.fix),
+      )
+    }
+    await attempt('no SDK', {})
+    await attempt('only metrics', { OTEL_TRACES_EXPORTER: 'none', OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json' })
+    await attempt('console', { OTEL_TRACES_EXPORTER: 'console', OTEL_METRICS_EXPORTER: 'none' })
+    metrics.setGlobalMeterProvider(metrics.getMeterProvider())
+    await attempt('metrics SDK', {})
+    await attempt('metrics SDK with gRPC', { OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc' })
+    metrics.disable()
+    register()
+    await attempt('tracing SDK', {})
+    await attempt('requested', { OTEL_METRICS_EXPORTER: 'otlp' })
+    const running = await start()`,
+  )
+
+  for (const line of [
+    /^no SDK: HF_CONFIG_INVALID .*npm install .*trace-otlp-proto.*metrics-otlp-proto.*A bundle/m,
+    /^only metrics: HF_CONFIG_INVALID (?!.*trace-otlp).*metrics-otlp-http/m,
+    /^console: started \[\]/m,
+    /^metrics SDK: started \[ 'trace export' \]/m,
+    /^metrics SDK with gRPC: started \[ 'trace export' \]/m,
+    /^tracing SDK: started \[\]/m,
+    /^requested: HF_CONFIG_INVALID .*metrics-otlp-proto/m,
+  ])
+    assert.match(output, line)
 })

@@ -1,5 +1,5 @@
 /**
- * Records metrics through the OpenTelemetry API, in the application's provider or in Holdfast's own.
+ * Records metrics through the OpenTelemetry API, in the application's provider.
  */
 import type { BatchObservableCallback, Meter, MeterProvider } from '@opentelemetry/api'
 import {

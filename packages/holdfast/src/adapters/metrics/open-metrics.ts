@@ -17,6 +17,7 @@ import { uuid, type World } from '../../base/world/index.ts'
 import { findRegistrations } from '../telemetry/application-sdk.ts'
 import type { Instruments } from '../telemetry/instruments.ts'
 import { createMeterSink } from './meter-sink.ts'
+import type { MetricExport } from './otlp.ts'
 import { ProcessMetrics } from './process-metrics.ts'
 import { type OtlpMetricsSettings, readMetricsSettings } from './settings.ts'
 
@@ -44,9 +45,6 @@ interface Source extends MetricsOptions {
   readonly resources: AsyncDisposableStack
 }
 
-/** The longest that shutdown waits for the last export. */
-const FLUSH_MS_MAX = 3_000
-
 /**
  * Opens the configured destinations. Disposing of `resources` flushes and closes them.
  *
@@ -65,9 +63,10 @@ export async function openMetrics(
     measure: async () => readGauges(system, (await inspect?.()) ?? [], listLoadedFeatures()),
     resources,
   }
+  const pushing = settings.otlp && (await push(source, settings.otlp))
   const recorders = [
     ...(settings.prometheus === undefined ? [] : [await listen(source, settings.prometheus)]),
-    ...(settings.otlp === undefined ? [joinSdk(source)] : await push(source, settings.otlp)),
+    ...(pushing ?? [joinSdk(source)]),
   ]
   return {
     observe: (snapshots) => {
@@ -111,30 +110,32 @@ function joinSdk({ system, services, measure, resources }: Source): TelemetryLis
   }
 }
 
-/** Each service has its own provider, so that its metrics have the same resource as its spans. */
+/**
+ * Starts an export for each service, so that its metrics have the same resource as its spans. Returns
+ * `undefined` if the process starts without an exporter.
+ */
 async function push(
   { system, services, world, instruments, measure, resources }: Source,
   settings: OtlpMetricsSettings,
-): Promise<readonly TelemetryListener[]> {
-  const { createOtlpProvider } = await import('./otlp.ts')
-  const onFailure = (error: unknown): void => instruments.reportFailure('metrics', error)
-  const shutdowns: (() => Promise<void>)[] = []
+): Promise<readonly TelemetryListener[] | undefined> {
+  const { loadMetricExport } = await import('./otlp.ts')
+  const start = await loadMetricExport(settings, (error) => instruments.report('metrics', error))
+  if (start === undefined) return undefined
+  const started: MetricExport[] = []
   resources.defer(async () => {
-    // A collector that is down or slow must neither fail nor hold up the shutdown.
-    const { promise: expired, resolve } = Promise.withResolvers<void>()
-    const cancel = world.timers.after(FLUSH_MS_MAX, resolve)
-    await Promise.race([expired, Promise.allSettled(shutdowns.map(async (each) => each()))])
-    cancel()
+    await Promise.all(started.map(async (each) => each.close()))
   })
-  const recorders = services.map(async (service) => {
+  return services.map((service) => {
     // Without an instance ID, the counters of different instances would overwrite each other.
     const id = uuid(world.random, world.clock.wallMs())
-    const attributes = { 'service.instance.id': id, ...instruments.resourceOf(service.name) }
-    const provider = await createOtlpProvider(settings, attributes, onFailure)
-    shutdowns.push(async () => provider.shutdown())
-    const measureOwn: Source['measure'] = async () =>
-      (await measure()).filter(({ labels }) => labels.service === service.name)
-    return createRecorder(system, [service], createMeterSink(provider, measureOwn))
+    const metricExport = start({
+      attributes: { 'service.instance.id': id, ...instruments.resourceOf(service.name) },
+      clock: world.clock,
+      measure: async () =>
+        (await measure()).filter(({ labels }) => labels.service === service.name),
+      onFailure: (error) => instruments.reportFailure('metrics', error),
+    })
+    started.push(metricExport)
+    return createRecorder(system, [service], metricExport.sink)
   })
-  return Promise.all(recorders)
 }

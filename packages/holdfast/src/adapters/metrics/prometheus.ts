@@ -1,19 +1,11 @@
 /**
  * Serves `/metrics` in the Prometheus text format, on a port that serves nothing else.
+ *
+ * @see https://prometheus.io/docs/instrumenting/exposition_formats/
  */
-import { ValueType } from '@opentelemetry/api'
-import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
-import { emptyResource } from '@opentelemetry/resources'
-import {
-  AggregationTemporality,
-  type DataPoint,
-  DataPointType,
-  type MetricData,
-} from '@opentelemetry/sdk-metrics'
 import {
   BUCKETS_SECONDS,
   type GaugeValue,
-  type Labels,
   type MemorySink,
   type MetricDefinition,
   METRICS,
@@ -35,66 +27,68 @@ export function createPrometheusHandler(
   measure: () => Promise<readonly GaugeValue[]>,
   measureProcess: () => readonly ProcessMetric[],
 ): WireHandler {
-  // No prefix, timestamps, resource labels, `target_info` or scope labels: Prometheus labels targets.
-  const serializer = new PrometheusSerializer(undefined, false, undefined, true, true)
   return async ({ method, path }) => {
     if (method !== 'GET' || path.split('?', 1)[0] !== '/metrics')
       return { status: 404, headers: {}, body: new Uint8Array() }
     const gauges = await measure()
-    const metrics = Object.entries(METRICS).map(([key, definition]) =>
-      toMetricData(
-        definition,
-        sink.series.filter(({ metric }) => metric === key),
-        gauges.filter(({ metric }) => metric === key),
-      ),
-    )
-    metrics.push(...measureProcess().map(toProcessData))
-    const scope = { name: 'holdfast' }
-    const text = serializer.serialize({
-      resource: emptyResource(),
-      scopeMetrics: [{ scope, metrics: metrics.filter((each) => each.dataPoints.length > 0) }],
+    const own = Object.entries(METRICS).map(([key, definition]) => {
+      const name = prometheusName(definition)
+      return formatMetric({ ...definition, name }, [
+        ...sink.series.flatMap((each) => (each.metric === key ? formatSeries(name, each) : [])),
+        ...gauges.flatMap(({ metric, labels, value }) =>
+          metric === key ? formatSample(name, toAttributes(labels), value) : [],
+        ),
+      ])
     })
+    const ofProcess = measureProcess().map(({ name, help, value }) => {
+      const kind = name.endsWith('_total') ? 'counter' : 'gauge'
+      return formatMetric({ name, help, kind }, [formatSample(name, {}, value)])
+    })
+    const text = [...own, ...ofProcess].join('')
     return { status: 200, headers: HEADERS, body: new TextEncoder().encode(text) }
   }
 }
 
-function toMetricData(
-  definition: MetricDefinition,
-  stored: readonly StoredSeries[],
-  gauges: readonly GaugeValue[],
-): MetricData {
-  const name = prometheusName(definition)
-  const shared = {
-    descriptor: { name, description: definition.help, unit: '', valueType: ValueType.DOUBLE },
-    aggregationTemporality: AggregationTemporality.CUMULATIVE,
-  }
-  if (definition.kind === 'gauge') {
-    const dataPoints = gauges.map(({ labels, value }) => toDataPoint(labels, value))
-    return { ...shared, dataPointType: DataPointType.GAUGE, dataPoints }
-  }
-  if (definition.kind === 'counter') {
-    const dataPoints = stored.map(({ labels, sum }) => toDataPoint(labels, sum))
-    return { ...shared, dataPointType: DataPointType.SUM, isMonotonic: true, dataPoints }
-  }
-  const boundaries = [...BUCKETS_SECONDS]
-  const dataPoints = stored.map(({ labels, sum, buckets: counts = [] }) => {
-    const count = counts.reduce((total, each) => total + each, 0)
-    return toDataPoint(labels, { sum, count, buckets: { boundaries, counts } })
+function formatMetric(
+  { name, help, kind }: Omit<MetricDefinition, 'unit'>,
+  samples: readonly string[],
+): string {
+  if (samples.length === 0) return ''
+  return `# HELP ${name} ${escapeText(help)}\n# TYPE ${name} ${kind}\n${samples.join('')}`
+}
+
+function formatSeries(name: string, { labels, sum, buckets }: StoredSeries): readonly string[] {
+  const attributes = toAttributes(labels)
+  if (buckets === undefined) return [formatSample(name, attributes, sum)]
+  // In Prometheus, a bucket also counts the values of all lower buckets.
+  let count = 0
+  const cumulative = buckets.map((inBucket, index) => {
+    count += inBucket
+    const le = formatNumber(BUCKETS_SECONDS[index] ?? Infinity)
+    return formatSample(`${name}_bucket`, { ...attributes, le }, count)
   })
-  return { ...shared, dataPointType: DataPointType.HISTOGRAM, dataPoints }
+  return [
+    formatSample(`${name}_count`, attributes, count),
+    formatSample(`${name}_sum`, attributes, sum),
+    ...cumulative,
+  ]
 }
 
-function toProcessData({ name, help, value }: ProcessMetric): MetricData {
-  const shared = {
-    descriptor: { name, description: help, unit: '', valueType: ValueType.DOUBLE },
-    aggregationTemporality: AggregationTemporality.CUMULATIVE,
-    dataPoints: [toDataPoint({}, value)],
-  }
-  return name.endsWith('_total')
-    ? { ...shared, dataPointType: DataPointType.SUM, isMonotonic: true }
-    : { ...shared, dataPointType: DataPointType.GAUGE }
+function formatSample(
+  name: string,
+  attributes: Readonly<Record<string, string>>,
+  value: number,
+): string {
+  const labels = Object.entries(attributes).map(
+    ([key, text]) => `${key.replaceAll('.', '_')}="${escapeText(text).replaceAll('"', '\\"')}"`,
+  )
+  return `${name}${labels.length === 0 ? '' : `{${labels.join(',')}}`} ${formatNumber(value)}\n`
 }
 
-function toDataPoint<T>(labels: Labels, value: T): DataPoint<T> {
-  return { startTime: [0, 0], endTime: [0, 0], attributes: toAttributes(labels), value }
+function formatNumber(value: number): string {
+  return value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : String(value)
+}
+
+function escapeText(text: string): string {
+  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')
 }

@@ -4,14 +4,11 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Environment } from '../../model/index.ts'
 import type { Registrations } from '../telemetry/application-sdk.ts'
-import { Variables } from '../telemetry/settings.ts'
+import { type OtlpSettings, PROTOCOLS, Variables } from '../telemetry/settings.ts'
 
 /** Where and how often metrics are sent through OTLP. */
-export interface OtlpMetricsSettings {
-  readonly url: string
-  readonly protocol: 'http/protobuf' | 'http/json'
-  readonly headers: Record<string, string>
-  readonly timeoutMillis: number
+export interface OtlpMetricsSettings extends OtlpSettings {
+  readonly temporality: 'cumulative' | 'delta'
   readonly intervalMs: number
 }
 
@@ -34,7 +31,8 @@ export function readMetricsSettings(
   // The `OTEL_*` variables belong to the application's SDK. If that only traces, metrics are opt-in.
   const isDisabled =
     registered?.metrics !== undefined ||
-    (registered?.trace !== undefined && own.text('OTEL_METRICS_EXPORTER') === undefined) ||
+    (registered?.trace !== undefined &&
+      own.text('OTEL_METRICS_EXPORTER')?.toLowerCase() !== 'otlp') ||
     own.text('OTEL_SDK_DISABLED')?.toLowerCase() === 'true'
   const otel = new Variables(isDisabled ? {} : environment, problems)
   const exporter = otel.choice('OTEL_METRICS_EXPORTER', ['otlp', 'none'])
@@ -62,11 +60,21 @@ function readOtlp(otel: Variables, isRequested: boolean): OtlpMetricsSettings | 
     otel.text(`OTEL_EXPORTER_OTLP_METRICS_${setting}`) === undefined
       ? `OTEL_EXPORTER_OTLP_${setting}`
       : `OTEL_EXPORTER_OTLP_METRICS_${setting}`
+  const preference = otel.choice('OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE', [
+    'cumulative',
+    'delta',
+    'lowmemory',
+  ])
   return {
-    url: url ?? `${(base ?? 'http://localhost:4318').replace(/\/$/, '')}/v1/metrics`,
-    protocol: otel.choice(nameOf('PROTOCOL'), ['http/protobuf', 'http/json']) ?? 'http/protobuf',
-    headers: otel.pairs(nameOf('HEADERS')),
-    timeoutMillis: otel.number(nameOf('TIMEOUT'), 1, MS_MAX) ?? 10_000,
+    isRequested,
+    protocol: otel.choice(nameOf('PROTOCOL'), PROTOCOLS) ?? 'http/protobuf',
+    connection: {
+      url: url ?? `${(base ?? 'http://localhost:4318').replace(/\/$/, '')}/v1/metrics`,
+      headers: otel.pairs(nameOf('HEADERS')),
+      timeoutMillis: otel.number(nameOf('TIMEOUT'), 1, MS_MAX) ?? 10_000,
+    },
+    // For counters and histograms, `lowmemory` means deltas too.
+    temporality: (preference ?? 'cumulative') === 'cumulative' ? 'cumulative' : 'delta',
     intervalMs: otel.number('OTEL_METRIC_EXPORT_INTERVAL', 1, MS_MAX) ?? 60_000,
   }
 }

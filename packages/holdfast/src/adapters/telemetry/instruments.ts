@@ -15,8 +15,8 @@ import {
   type Tracer,
   withEventLog,
 } from '../../telemetry/index.ts'
-import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../base/world/index.ts'
-import { findRegistrations, prepareApi } from './application-sdk.ts'
+import { nodeClock, nodeRandom } from '../../base/world/index.ts'
+import { findRegistrations } from './application-sdk.ts'
 import { JoiningTracer } from './joining-tracer.ts'
 import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'
 import type { SpanExport } from './span-export.ts'
@@ -106,18 +106,17 @@ export class Instruments {
     return new JoiningTracer(output, new LocalTracer(local))
   }
 
-  /** Loads the libraries that the settings need. */
+  /** Loads the libraries that the settings need. @throws HF_CONFIG_INVALID (effect none) */
   async open(): Promise<void> {
     const { logOutput, export: settings } = this.#settings
     if (logOutput === 'all') await this.#stdout.open()
-    await prepareApi()
     if (settings === undefined) return
     const { openSpanExport } = await import('./span-export.ts')
     this.#export = await openSpanExport({
       settings,
-      timers: createNodeTimerWheel(),
       resourceOf: (service) => this.resourceOf(service),
       onFailure: (error) => this.reportFailure('spans', error),
+      onUnavailable: (error) => this.report('spans', error),
     })
   }
 
@@ -150,6 +149,11 @@ export class Instruments {
       fix: 'Check OTEL_EXPORTER_OTLP_ENDPOINT and the collector. Requests are not affected.',
       cause,
     })
+    this.report(batch, error)
+  }
+
+  /** Reports an error of an export as an `error` event. */
+  report(batch: 'spans' | 'metrics', error: HoldfastError): void {
     const [service = this.#options.system] = this.#options.services
     const operation = batch === 'spans' ? 'trace export' : 'metrics export'
     const source = { service, operation, traceId: undefined }

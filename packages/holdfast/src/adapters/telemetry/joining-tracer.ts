@@ -18,7 +18,15 @@ import {
   type Tracer,
 } from '../../telemetry/index.ts'
 import { nodeClock } from '../../base/world/index.ts'
-import { findRegistrations, loadApi, type Registrations } from './application-sdk.ts'
+import { findRegistrations, type Registrations } from './application-sdk.ts'
+import {
+  ACTIVE_SPAN,
+  createRemoteSpan,
+  findSpanContext,
+  hasValidIds,
+  parseTraceState,
+  ROOT_CONTEXT,
+} from './sdk-context.ts'
 
 /** The values of the API's `SpanKind`. */
 export const SDK_SPAN_KINDS: Readonly<Record<SpanKind, OpenTelemetry.SpanKind>> = {
@@ -28,6 +36,9 @@ export const SDK_SPAN_KINDS: Readonly<Record<SpanKind, OpenTelemetry.SpanKind>> 
   producer: 3,
   consumer: 4,
 }
+
+/** The values of the API's `SpanStatusCode`. A library leaves the status of a success unset. */
+export const SDK_STATUS_CODES = { ok: 0, error: 2 } as const
 
 /** Creates a tracer that records only while the application has an SDK. */
 export function applicationTracer(service: string): Tracer {
@@ -65,7 +76,6 @@ export class JoiningTracer implements Tracer {
     parent: Trace | undefined,
     details: SpanDetails,
   ): Span | undefined {
-    const { trace: api, isSpanContextValid } = loadApi()
     const context = chooseContext(manager, parent, details)
     const options = {
       kind: SDK_SPAN_KINDS[details.kind],
@@ -74,7 +84,7 @@ export class JoiningTracer implements Tracer {
     }
     const span = provider.getTracer('holdfast').startSpan(details.name, options, context)
     const started = span.spanContext()
-    if (!isSpanContextValid(started)) return undefined
+    if (!hasValidIds(started)) return undefined
     const trace = {
       traceId: started.traceId,
       spanId: started.spanId,
@@ -84,7 +94,7 @@ export class JoiningTracer implements Tracer {
         baggage: (details.ids?.traceBaggage ?? parent?.traceBaggage)?.baggage,
       },
     }
-    const parentSpanId = api.getSpanContext(context)?.spanId
+    const parentSpanId = findSpanContext(context)?.spanId
     return new SdkSpan(trace, { tracer: this, output: this.#output, details, parentSpanId }, span)
   }
 }
@@ -98,22 +108,22 @@ function chooseContext(
   given: Trace | undefined,
   { isDetached = false, ids }: SpanDetails,
 ): OpenTelemetry.Context {
-  const { trace: api, ROOT_CONTEXT, createTraceState, isSpanContextValid } = loadApi()
   const parent = given !== undefined && !isSpan(given) && isUndecided(given) ? undefined : given
   const context = isDetached ? ROOT_CONTEXT : (manager?.active() ?? ROOT_CONTEXT)
-  const active = api.getSpanContext(context)
-  const hasActive = active !== undefined && isSpanContextValid(active)
-  if (hasActive && (parent === undefined || parent.traceId === active.traceId)) return context
-  if (parent === undefined) return api.deleteSpan(context)
-  if (parent instanceof SdkSpan) return api.setSpan(context, parent.sdkSpan)
+  const active = findSpanContext(context)
+  if (active !== undefined && (parent === undefined || parent.traceId === active.traceId))
+    return context
+  if (parent === undefined) return context.deleteValue(ACTIVE_SPAN)
+  if (parent instanceof SdkSpan) return context.setValue(ACTIVE_SPAN, parent.sdkSpan)
   const tracestate = (ids?.traceBaggage ?? parent.traceBaggage)?.tracestate
-  return api.setSpanContext(context, {
+  const remote = createRemoteSpan({
     traceId: parent.traceId,
     spanId: parent.spanId,
     traceFlags: isSampled(parent) ? 1 : 0,
     isRemote: true,
-    ...(tracestate === undefined ? undefined : { traceState: createTraceState(tracestate) }),
+    ...(tracestate === undefined ? undefined : { traceState: parseTraceState(tracestate) }),
   })
+  return context.setValue(ACTIVE_SPAN, remote)
 }
 
 /** A span of the application's SDK. */
@@ -128,7 +138,7 @@ class SdkSpan extends LocalSpan {
   activate<T>(work: () => T): T {
     const manager = findRegistrations()?.context
     if (manager === undefined) return work()
-    return manager.with(loadApi().trace.setSpan(manager.active(), this.sdkSpan), work)
+    return manager.with(manager.active().setValue(ACTIVE_SPAN, this.sdkSpan), work)
   }
 
   override end(errorType?: string, attributes: SpanAttributes = {}): void {
@@ -144,6 +154,6 @@ class SdkSpan extends LocalSpan {
 
 function endSdkSpan(span: OpenTelemetry.Span, errorType: string | undefined): void {
   if (errorType !== undefined)
-    span.setAttribute('error.type', errorType).setStatus({ code: loadApi().SpanStatusCode.ERROR })
+    span.setAttribute('error.type', errorType).setStatus({ code: SDK_STATUS_CODES.error })
   span.end()
 }

@@ -7,12 +7,26 @@ import { HoldfastError } from '../../base/errors/index.ts'
 import type { Environment } from '../../model/index.ts'
 import { LOG_LEVELS, type LogLevel, type Sampling } from '../../telemetry/index.ts'
 
-/** How spans reach the collector. The names are those of the SDK's options. */
-export interface ExportSettings {
-  readonly protocol: 'http/protobuf' | 'http/json' | 'console'
-  readonly url: string
-  readonly headers: Record<string, string>
-  readonly timeoutMillis: number
+/** The protocols of OTLP. Holdfast does not export with `grpc`, but an application's SDK may. */
+export const PROTOCOLS = ['http/protobuf', 'http/json', 'grpc'] as const
+
+/** How spans or metrics reach the collector. */
+export interface OtlpSettings {
+  /** True if `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` names the exporter, and false if only an endpoint is set. */
+  readonly isRequested: boolean
+  readonly protocol: (typeof PROTOCOLS)[number]
+  /** The options of the exporter. */
+  readonly connection: {
+    readonly url: string
+    readonly headers: Record<string, string>
+    readonly timeoutMillis: number
+  }
+}
+
+/** How spans are exported. */
+export interface ExportSettings extends OtlpSettings {
+  /** If true, spans are printed instead of sent. */
+  readonly isConsole: boolean
   readonly batch: {
     readonly maxQueueSize: number
     readonly maxExportBatchSize: number
@@ -92,12 +106,15 @@ function readExport(otel: Variables): ExportSettings | undefined {
     otel.text(`OTEL_EXPORTER_OTLP_TRACES_${setting}`) === undefined
       ? `OTEL_EXPORTER_OTLP_${setting}`
       : `OTEL_EXPORTER_OTLP_TRACES_${setting}`
-  const protocol = otel.choice(nameOf('PROTOCOL'), ['http/protobuf', 'http/json'])
   return {
-    protocol: exporter === 'console' ? exporter : (protocol ?? 'http/protobuf'),
-    url: url ?? `${(base ?? 'http://localhost:4318').replace(/\/$/, '')}/v1/traces`,
-    headers: otel.pairs(nameOf('HEADERS')),
-    timeoutMillis: otel.number(nameOf('TIMEOUT'), 1, MS_MAX) ?? 10_000,
+    isRequested: exporter !== undefined,
+    isConsole: exporter === 'console',
+    protocol: otel.choice(nameOf('PROTOCOL'), PROTOCOLS) ?? 'http/protobuf',
+    connection: {
+      url: url ?? `${(base ?? 'http://localhost:4318').replace(/\/$/, '')}/v1/traces`,
+      headers: otel.pairs(nameOf('HEADERS')),
+      timeoutMillis: otel.number(nameOf('TIMEOUT'), 1, MS_MAX) ?? 10_000,
+    },
     batch: {
       maxQueueSize: otel.number('OTEL_BSP_MAX_QUEUE_SIZE', 1, SPANS_MAX) ?? 2_048,
       maxExportBatchSize: otel.number('OTEL_BSP_MAX_EXPORT_BATCH_SIZE', 1, SPANS_MAX) ?? 512,

@@ -1,114 +1,153 @@
 /**
- * Exports finished spans with the official OpenTelemetry SDK. This module is loaded only if the
- * `OTEL_*` variables ask for it, and it registers nothing globally.
+ * Passes finished spans to an exporter in batches. This module is loaded only if the `OTEL_*`
+ * variables ask for it, and it registers nothing globally.
  *
  * Invariants:
  *   X1. Ending a span never waits for the collector. When the queue is full, spans are dropped.
- *   X2. `close` resolves within `FLUSH_MS_MAX`.
+ *   X2. Until `close`, at most one batch is being sent.
  */
-import { ROOT_CONTEXT, SpanStatusCode, trace, type Tracer } from '@opentelemetry/api'
-import { defaultResource, resourceFromAttributes } from '@opentelemetry/resources'
-import {
-  AlwaysOnSampler,
-  BatchSpanProcessor,
-  ConsoleSpanExporter,
-  type SpanExporter,
-  TracerProvider,
-} from '@opentelemetry/sdk-trace'
+import type { ReadableSpan } from '@opentelemetry/sdk-trace'
+import type { HoldfastError } from '../../base/errors/index.ts'
+import { afterUnref } from '../../base/world/index.ts'
 import type { FinishedSpan } from '../../telemetry/index.ts'
-import type { Timers } from '../../base/world/index.ts'
-import { SDK_SPAN_KINDS } from './joining-tracer.ts'
+import { importExporter } from './exporter-packages.ts'
+import { SDK_SPAN_KINDS, SDK_STATUS_CODES } from './joining-tracer.ts'
+import {
+  closeExporter,
+  createResource,
+  type Exporter,
+  type Resource,
+  SCOPE,
+  sendBatch,
+  toHrTime,
+} from './otlp-export.ts'
 import type { ExportSettings } from './settings.ts'
 
-const FLUSH_MS_MAX = 3_000
-
-/** Sends spans to a collector in batches. */
+/** Sends spans to a collector. */
 export interface SpanExport {
   add(span: FinishedSpan): void
-  /** Sends the remaining spans. It never rejects. */
+  /** Sends the remaining spans, for at most 3 seconds. It never rejects. */
   close(): Promise<void>
 }
 
 /** The dependencies of `openSpanExport`. */
 export interface SpanExportOptions {
   readonly settings: ExportSettings
-  readonly timers: Timers
   /** Returns the resource attributes of a service. */
   readonly resourceOf: (service: string) => Readonly<Record<string, string>>
   readonly onFailure: (error: unknown) => void
+  /** Receives the reason why there is no exporter, if the process starts without one. */
+  readonly onUnavailable: (error: HoldfastError) => void
 }
 
-/** Creates the exporter and its queue, which all services of the process share. */
-export async function openSpanExport(options: SpanExportOptions): Promise<SpanExport> {
-  const { settings, timers, resourceOf, onFailure } = options
-  const exporter = reportFailures(await createExporter(settings), onFailure)
-  const processor = new BatchSpanProcessor({ exporter, ...settings.batch })
-  // The IDs have already been sent to other services, so the SDK must use the same ones.
-  let current = { traceId: '', spanId: '' }
-  const idGenerator = {
-    generateTraceId: () => current.traceId,
-    generateSpanId: () => current.spanId,
+/** A span as exporters read it. Those before version 0.200 use the last two names. */
+interface ExportedSpan extends Omit<ReadableSpan, 'resource'> {
+  readonly resource: Resource
+  readonly parentSpanId: string | undefined
+  readonly instrumentationLibrary: typeof SCOPE
+}
+
+interface ExporterModule {
+  readonly OTLPTraceExporter: new (connection: object) => Exporter<ExportedSpan[]>
+}
+
+/**
+ * Creates the exporter and its queue, which all services of the process share.
+ *
+ * @throws HF_CONFIG_INVALID (effect none), as `importExporter` does.
+ */
+export async function openSpanExport(options: SpanExportOptions): Promise<SpanExport | undefined> {
+  const { settings, onUnavailable } = options
+  if (settings.isConsole)
+    return { add: (span) => console.dir(span, { depth: 3 }), close: async () => {} }
+  const loaded = await importExporter<ExporterModule>('trace', settings, onUnavailable)
+  return loaded && new SpanQueue(new loaded.OTLPTraceExporter(settings.connection), options)
+}
+
+class SpanQueue implements SpanExport {
+  readonly #exporter: Exporter<ExportedSpan[]>
+  readonly #options: SpanExportOptions
+  readonly #spans: FinishedSpan[] = []
+  /** By service. Exporters group spans by the identity of their resource. */
+  readonly #resources = new Map<string, Resource>()
+  #sending: Promise<void> | undefined
+  #cancelTimer: (() => void) | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(exporter: Exporter<ExportedSpan[]>, options: SpanExportOptions) {
+    this.#exporter = exporter
+    this.#options = options
   }
-  const tracers = new Map<string, Tracer>()
-  const createTracer = (service: string): Tracer =>
-    new TracerProvider({
-      resource: defaultResource().merge(resourceFromAttributes(resourceOf(service))),
-      sampler: new AlwaysOnSampler(),
-      idGenerator,
-      spanProcessors: [processor],
-    }).getTracer('holdfast')
-  return {
-    add(span) {
-      const tracer = tracers.get(span.service) ?? createTracer(span.service)
-      tracers.set(span.service, tracer)
-      current = span
-      record(tracer, span)
-    },
-    async close() {
-      const { promise: expired, resolve } = Promise.withResolvers<void>()
-      const cancel = timers.after(FLUSH_MS_MAX, resolve)
-      // A failure has been reported already.
-      await Promise.race([expired, processor.shutdown().catch(() => {})])
-      cancel()
-    },
+
+  add(span: FinishedSpan): void {
+    const { maxQueueSize } = this.#options.settings.batch
+    if (this.#closing !== undefined || this.#spans.length >= maxQueueSize) return
+    this.#spans.push(span)
+    this.#schedule()
+  }
+
+  async close(): Promise<void> {
+    this.#cancelTimer?.()
+    const exports = [Promise.resolve(this.#sending)]
+    while (this.#spans.length > 0) exports.push(this.#send())
+    return (this.#closing ??= closeExporter(this.#exporter, Promise.all(exports)))
+  }
+
+  /** Sends a full batch now, and a smaller one after the delay. */
+  #schedule(): void {
+    if (this.#sending !== undefined || this.#spans.length === 0) return
+    const { maxQueueSize, maxExportBatchSize, scheduledDelayMillis } = this.#options.settings.batch
+    if (this.#spans.length >= Math.min(maxExportBatchSize, maxQueueSize)) this.#startSending()
+    else this.#cancelTimer ??= afterUnref(scheduledDelayMillis, () => this.#startSending())
+  }
+
+  #startSending(): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+    this.#sending = this.#send().finally(() => {
+      this.#sending = undefined
+      this.#schedule()
+    })
+  }
+
+  async #send(): Promise<void> {
+    const { settings, onFailure } = this.#options
+    const batch = this.#spans
+      .splice(0, settings.batch.maxExportBatchSize)
+      .map((span) => toExportedSpan(span, this.#resourceOf(span.service)))
+    await sendBatch(this.#exporter, batch, settings.batch.exportTimeoutMillis).catch(onFailure)
+  }
+
+  #resourceOf(service: string): Resource {
+    const found = this.#resources.get(service) ?? createResource(this.#options.resourceOf(service))
+    this.#resources.set(service, found)
+    return found
   }
 }
 
-function record(tracer: Tracer, span: FinishedSpan): void {
-  const { traceId, parentSpanId, name, kind, attributes, startMs, durationMs } = span
-  const parent =
-    parentSpanId === undefined
-      ? ROOT_CONTEXT
-      : trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId: parentSpanId, traceFlags: 1 })
-  const links = span.links.map((link) => ({ context: { ...link, traceFlags: 1 } }))
-  const options = { kind: SDK_SPAN_KINDS[kind], attributes, links, startTime: toHrTime(startMs) }
-  const started = tracer.startSpan(name, options, parent)
-  if (span.status === 'error') started.setStatus({ code: SpanStatusCode.ERROR })
-  started.end(toHrTime(startMs + durationMs))
-}
-
-function toHrTime(ms: number): [seconds: number, nanoseconds: number] {
-  return [Math.floor(ms / 1_000), Math.floor((ms % 1_000) * 1e6)]
-}
-
-async function createExporter({ protocol, ...rest }: ExportSettings): Promise<SpanExporter> {
-  if (protocol === 'console') return new ConsoleSpanExporter()
-  const { OTLPTraceExporter } =
-    protocol === 'http/json'
-      ? await import('@opentelemetry/exporter-trace-otlp-http')
-      : await import('@opentelemetry/exporter-trace-otlp-proto')
-  const { url, headers, timeoutMillis } = rest
-  return new OTLPTraceExporter({ url, headers, timeoutMillis })
-}
-
-/** The SDK reports a failed export only to its diagnostic logger, which is off by default. */
-function reportFailures(exporter: SpanExporter, onFailure: (error: unknown) => void): SpanExporter {
+function toExportedSpan(span: FinishedSpan, resource: Resource): ExportedSpan {
+  const { traceId, spanId, parentSpanId, startMs, durationMs } = span
   return {
-    export: (spans, done) =>
-      exporter.export(spans, (result) => {
-        done(result)
-        if (result.error !== undefined) onFailure(result.error)
-      }),
-    shutdown: async () => exporter.shutdown(),
+    name: span.name,
+    kind: SDK_SPAN_KINDS[span.kind],
+    spanContext: () => ({ traceId, spanId, traceFlags: 1 }),
+    ...(parentSpanId !== undefined && {
+      parentSpanContext: { traceId, spanId: parentSpanId, traceFlags: 1 },
+    }),
+    parentSpanId,
+    startTime: toHrTime(startMs),
+    endTime: toHrTime(startMs + durationMs),
+    duration: toHrTime(durationMs),
+    ended: true,
+    status: { code: SDK_STATUS_CODES[span.status] },
+    attributes: span.attributes,
+    links: span.links.map((link) => ({ context: { ...link, traceFlags: 1 } })),
+    events: [],
+    resource,
+    instrumentationScope: SCOPE,
+    instrumentationLibrary: SCOPE,
+    droppedAttributesCount: 0,
+    droppedEventsCount: 0,
+    droppedLinksCount: 0,
   }
 }
