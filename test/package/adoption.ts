@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { VERSION } from '../../packages/create-holdfast/src/manifest.ts'
 import { eventually } from '../chaos/console-process.ts'
 import { blocksOf } from '../repository/docs/page.ts'
+import { startCollector } from '../support/collector.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { startManagedPostgres } from '../support/managed-postgres.ts'
 import { emptyProject, type Project, ROOT } from './project.ts'
@@ -57,6 +58,7 @@ const order = async (at: number, orderId: string): Promise<void> => {
 /** Deploys the template twice, with both instances busy, and stops each with SIGTERM. */
 export async function checkDeployment(project: Project): Promise<void> {
   await using server = await startManagedPostgres()
+  using collector = await startCollector()
   const port = await freePorts(3)
   await using payments = createServer((_request, response) =>
     response.setHeader('content-type', 'application/json').end('{"chargeId":"c1"}'),
@@ -67,6 +69,7 @@ export async function checkDeployment(project: Project): Promise<void> {
       DATABASE_URL: server.url,
       PORT: String(at),
       NODE_ENV: 'production',
+      OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
       HOLDFAST_URL_PAYMENTS: `http://127.0.0.1:${port + 2}`,
     })
     await eventually(async () => assert.ok((await fetch(`http://localhost:${at}/readyz`)).ok))
@@ -83,4 +86,6 @@ export async function checkDeployment(project: Project): Promise<void> {
     await instance.waitFor(/stopped/)
     assert.doesNotMatch(instance.output(), /"level":"(?:error|warn)"/)
   }
+  assert.ok(collector.exports.some(({ body }) => body.includes('POST /orders')))
+  assert.ok(collector.metricExports.some((body) => body.includes('holdfast.requests')))
 }

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
+import { checkExporterCommand, checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { checkLoading } from './loading.ts'
@@ -22,6 +23,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
     await checkImage(project)
     await checkCompiledImage(project)
   },
+  'install-orders': checkInstallOrders,
+  exporters: checkExporterCommand,
   pnpm: checkPnpm,
   yarn: checkYarn,
   sql: async () => {
@@ -35,6 +38,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   existing: checkExistingProject,
   scaffolder: checkPackedScaffolder,
   workflows: checkWorkflows,
+  ranges: checkRanges,
+  size: checkSize,
   contents: checkContents,
 }
 

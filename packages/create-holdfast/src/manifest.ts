@@ -25,6 +25,11 @@ export const VERSION: string = JSON.parse(
 /** The versions of other packages. A test keeps them equal to those that Holdfast is tested with. */
 export const VERSIONS = {
   '@electric-sql/pglite': '0.5.17',
+  '@opentelemetry/api': '1.10.0',
+  '@opentelemetry/exporter-metrics-otlp-http': '0.302.0',
+  '@opentelemetry/exporter-metrics-otlp-proto': '0.302.0',
+  '@opentelemetry/exporter-trace-otlp-http': '0.302.0',
+  '@opentelemetry/exporter-trace-otlp-proto': '0.302.0',
   '@types/node': '24.19.2',
   'drizzle-kit': '0.31.11',
   'drizzle-orm': '0.45.4',
@@ -69,6 +74,12 @@ export function createManifest({ name, db, needsNode }: ProjectOptions): object 
     type: 'module',
     scripts: { ...SCRIPTS, ...(isDrizzle && DRIZZLE_SCRIPTS) },
     dependencies: {
+      // With these, the `OTEL_*` variables are enough to export in either protocol.
+      ...fromRegistry('@opentelemetry/api'),
+      ...fromRegistry('@opentelemetry/exporter-metrics-otlp-http'),
+      ...fromRegistry('@opentelemetry/exporter-metrics-otlp-proto'),
+      ...fromRegistry('@opentelemetry/exporter-trace-otlp-http'),
+      ...fromRegistry('@opentelemetry/exporter-trace-otlp-proto'),
       ...(isDrizzle && fromRegistry('drizzle-orm')),
       ...fromVendor('holdfast'),
       ...(db === 'kysely' && fromRegistry('kysely')),

@@ -94,7 +94,7 @@ function planNpm(read: ReadFile, manifest: Manifest, hasBuild: boolean): Install
     if (link === true) throw cannotCopy(resolved)
     return resolved.startsWith('file:') ? [toProjectPath(resolved)] : []
   })
-  // `--omit=dev` alone keeps development dependencies that are also optional peers, such as PGlite.
+  // `--omit=dev` alone keeps development dependencies that are also optional peers, as PGlite is for Drizzle.
   // But packages such as sharp have their native code in optional dependencies.
   const needsOptional = manifest.optionalDependencies !== undefined || packages.some(isNative)
   return {

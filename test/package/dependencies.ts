@@ -1,0 +1,157 @@
+/**
+ * Checks that Holdfast is small, and leaves an application's own dependencies alone (ADR 0109).
+ */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { tarballOf } from '../../packages/create-holdfast/src/manifest.ts'
+import manifest from '../../packages/holdfast/package.json' with { type: 'json' }
+import { startCollector } from '../support/collector.ts'
+import { startManagedPostgres } from '../support/managed-postgres.ts'
+import { emptyProject, type Project, ROOT } from './project.ts'
+
+const RUNTIME = `'${join(ROOT, tarballOf('holdfast'))}'`
+const DEV = `'${join(ROOT, tarballOf('holdfast-dev'))}'`
+
+/** The size of the files in `node_modules` with only version 0.2 installed. */
+const BYTES_OF_0_2 = 22_634_805
+
+/** Runs one job. */
+const JOB = `
+  const { job, unchecked } = await import('holdfast')
+  const { startWorker } = await import('holdfast/node')
+  const { promise, resolve } = Promise.withResolvers()
+  const run = async ({ log }) => resolve(log.info('the job ran'))
+  const greet = job({ name: 'greet', input: unchecked(), run })
+  const worker = await startWorker({ jobs: [greet] })
+  await worker.jobs.enqueue(greet, {})
+  await promise
+  await worker.drain()`
+
+const SPAN_PROCESSORS = `spanProcessors: [{ onStart() {}, onEnd: (span) => console.log('span', span.name), async shutdown() {} }]`
+const NODE_PROVIDER = `
+  import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
+  new NodeTracerProvider({ ${SPAN_PROCESSORS} }).register()`
+
+/** By package, the code with which an application registers an SDK that prints its spans. */
+const SDKS = {
+  '@opentelemetry/sdk-trace-node@1': NODE_PROVIDER,
+  '@opentelemetry/sdk-trace-node@2': NODE_PROVIDER,
+  '@opentelemetry/sdk-trace@3': `
+    import { trace } from '@opentelemetry/api'
+    import { TracerProvider } from '@opentelemetry/sdk-trace'
+    trace.setGlobalTracerProvider(new TracerProvider({ ${SPAN_PROCESSORS} }))`,
+  '@opentelemetry/sdk-node@0.302': `
+    import { NodeSDK } from '@opentelemetry/sdk-node'
+    new NodeSDK({ ${SPAN_PROCESSORS} }).start()`,
+  '@sentry/node@10': `
+    import * as Sentry from '@sentry/node'
+    Sentry.init({ dsn: 'http://key@127.0.0.1:1/1', tracesSampleRate: 1 })
+      .on('spanEnd', (span) => console.log('span', Sentry.spanToJSON(span).description))`,
+}
+
+/** Checks the size of a production install, in a project that has PGlite for development. */
+export async function checkSize(): Promise<void> {
+  const project = await createProject('-D @electric-sql/pglite', RUNTIME)
+  await project.run('npm ci --no-audit --omit=dev')
+
+  const bytes = readdirSync(join(project.folder, 'node_modules'), {
+    recursive: true,
+    withFileTypes: true,
+  })
+    .filter((entry) => entry.isFile())
+    .reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0)
+  const kibibytes = await project.run('du -sk node_modules | cut -f1')
+  console.log(`production install: ${bytes} bytes, ${kibibytes} KiB on disk`)
+  assert.ok(bytes <= BYTES_OF_0_2 / 2, `The limit is half of ${BYTES_OF_0_2} bytes.`)
+}
+
+/** Installs Holdfast beside the lower bound of each range, and beside old and prerelease versions of optional packages. */
+export async function checkRanges(): Promise<void> {
+  const oldest = Object.entries(manifest.dependencies).map(
+    ([name, range]) => `${name}@${/[\d.]+/.exec(range)?.[0]}`,
+  )
+  const optional = '@nestjs/common@10 drizzle-orm@1.0.0-rc.6 @electric-sql/pglite@0.3'
+  const project = await createProject(`--save-exact ${oldest.join(' ')} ${optional}`, RUNTIME)
+  await using server = await startManagedPostgres()
+
+  assert.deepEqual(findInstalled(project, /^node_modules\/holdfast\/node_modules\//), [])
+  assert.match(await runJob(project, `DATABASE_URL='${server.url}'`), /"msg":"the job ran"/)
+}
+
+/** Installs each SDK before and after Holdfast, and checks that it receives a job's span. */
+export async function checkInstallOrders(): Promise<void> {
+  await using server = await startManagedPostgres()
+  using collector = await startCollector()
+  const variables = `DATABASE_URL='${server.url}' OTEL_EXPORTER_OTLP_ENDPOINT=${collector.origin}`
+  for (const [sdk, register] of Object.entries(SDKS)) {
+    const order = [`${RUNTIME} ${DEV}`, sdk]
+    for (const installs of [order, order.toReversed()]) {
+      const project = await createProject(...installs)
+
+      assertOneApi(project)
+      assert.match(await runJob(project, variables, register), /^span job greet$/m, sdk)
+      await project.run('rm -r node_modules')
+    }
+  }
+}
+
+/** Runs the command that the error for a missing exporter gives, beside each generation of the SDK. */
+export async function checkExporterCommand(): Promise<void> {
+  await using server = await startManagedPostgres()
+  for (const sdk of [
+    '',
+    'sdk-trace-node@~1.24',
+    'sdk-trace-node@1',
+    'sdk-trace-node@2',
+    'sdk-trace@3',
+  ]) {
+    using collector = await startCollector()
+    const variables = `DATABASE_URL='${server.url}' OTEL_EXPORTER_OTLP_ENDPOINT=${collector.origin}`
+    const project = await createProject(`${RUNTIME} ${sdk && `@opentelemetry/${sdk}`}`)
+
+    const output = await runJob(project, variables).catch(String)
+    assert.equal(output.includes('the job ran'), sdk !== '', output)
+    await install(project, /`npm install (.+?)`/.exec(output)?.[1] ?? assert.fail(output))
+
+    assertOneApi(project)
+    assert.doesNotMatch(await runJob(project, variables), /HF_/)
+    assert.ok(
+      collector.exports.some(({ body }) => body.includes('job greet')),
+      sdk,
+    )
+    assert.ok(
+      collector.metricExports.some((body) => body.includes('greet')),
+      sdk,
+    )
+  }
+}
+
+/** Creates a project, and runs one `npm install` for each argument. */
+async function createProject(...installs: readonly string[]): Promise<Project> {
+  const project = emptyProject()
+  writeFileSync(join(project.folder, 'package.json'), '{}')
+  for (const packages of installs) await install(project, packages)
+  return project
+}
+
+/** For some conflicts, npm only prints a warning. */
+async function install(project: Project, packages: string): Promise<void> {
+  assert.doesNotMatch(await project.run(`npm install --no-audit ${packages} 2>&1`), /ERESOLVE/)
+}
+
+async function runJob(project: Project, variables: string, register = ''): Promise<string> {
+  writeFileSync(join(project.folder, 'main.mjs'), register + JOB)
+  return project.run(`${variables} node main.mjs`)
+}
+
+function findInstalled({ folder }: Project, pattern: RegExp): readonly string[] {
+  const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  return Object.keys(packages).filter((path) => pattern.test(path))
+}
+
+function assertOneApi(project: Project): void {
+  assert.deepEqual(findInstalled(project, /@opentelemetry\/api$/), [
+    'node_modules/@opentelemetry/api',
+  ])
+}
