@@ -103,7 +103,7 @@ test("a missing exporter stops the start, unless the endpoint may be meant for t
       const all = { ...environment, OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1', ...variables }
       await serve(system('shop', { services }), { environment: all, onTelemetry }).then(
         (started) => started.drain().then(() => console.log(name + ': started', reported)),
-        (error) => console.log(name + ':', error.code, error.fix),
+        (error) => console.log(name + ':', error.code, error.message, error.fix),
       )
     }
     await attempt('no SDK', {})

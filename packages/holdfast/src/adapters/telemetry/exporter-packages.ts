@@ -71,8 +71,9 @@ async function explain(
   // Yarn does not install the exporters' peer dependency by itself.
   if (api === undefined) packages.unshift(`${API}@${versions.api}`)
   return {
-    detail: `the OTEL_* variables configure ${signal} export, but ${packageOf(signal, protocol)} is not installed or cannot be loaded`,
-    fix: `Run \`npm install ${packages.join(' ')}\`. A bundle does not contain these packages, so install them next to it.`,
+    // The command is in the detail, because a log line does not have the fix.
+    detail: `the OTEL_* variables configure ${signal} export, but ${packageOf(signal, protocol)} is not installed or cannot be loaded: run \`npm install ${packages.join(' ')}\``,
+    fix: 'Install the packages. A bundle does not contain them, so it needs them in a node_modules folder next to it.',
   }
 }
 
