@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os'
 import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
 import { checkBundledEnvironments, checkUnbundledEnvironments } from './environments/run.ts'
+import { checkExporterCommand, checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { checkLoading } from './loading.ts'
@@ -25,6 +26,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   },
   'environments/unbundled': checkUnbundledEnvironments,
   'environments/bundled': checkBundledEnvironments,
+  'install-orders': checkInstallOrders,
+  exporters: checkExporterCommand,
   pnpm: checkPnpm,
   yarn: checkYarn,
   sql: async () => {
@@ -38,6 +41,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   existing: checkExistingProject,
   scaffolder: checkPackedScaffolder,
   workflows: checkWorkflows,
+  ranges: checkRanges,
+  size: checkSize,
   contents: checkContents,
 }
 
