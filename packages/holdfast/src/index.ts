@@ -98,6 +98,7 @@ export {
   on,
   type StepContext,
   type Stored,
+  type Unchecked,
   type Workflow,
   workflow,
   type WorkflowFailure,

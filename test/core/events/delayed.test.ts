@@ -41,6 +41,14 @@ for (const engine of engines) {
       assert.deepEqual(await minutes(), [5])
     })
 
+    test('a delay can be years, and a number of milliseconds', async () => {
+      const { serviceContext } = relays.start(recordingBroker(), manualWorld())
+
+      await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }], { delay: 2e6 * 60_000 })
+
+      assert.deepEqual(await minutes(), [2e6])
+    })
+
     test('a time in the past is due immediately, and a time too far ahead is rejected', async () => {
       const world = manualWorld()
       const { serviceContext } = relays.start(recordingBroker(), world)
@@ -50,8 +58,8 @@ for (const engine of engines) {
       await until(world, async () => (await outboxSize(database)) === 0)
 
       await assert.rejects(
-        emitSteps(serviceContext, 'placed', [{ key: 'a', n: 2 }], at(367 * 86_400_000)),
-        (error) => isHoldfastError(error, 'HF_EVENT_INVALID') && /limit is 366/.test(error.detail),
+        emitSteps(serviceContext, 'placed', [{ key: 'a', n: 2 }], at(9_000 * 366 * 86_400_000)),
+        (error) => isHoldfastError(error, 'HF_EVENT_INVALID') && /year 10000/.test(error.detail),
       )
       assert.equal(await outboxSize(database), 0)
     })

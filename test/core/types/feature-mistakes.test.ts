@@ -145,7 +145,7 @@ const MISTAKES: readonly Mistake[] = [
     'a Set from a step',
     "'c' }), { timeout: '1m' })",
     "'c', seen: new Set() })); charge.seen.has(1)",
-    'NotStoredInTheJournal',
+    'NotStorable',
   ],
   ['a wait for an unknown event', "'approval', 'approved'", "'approval', 'approve'", '"approve"'],
   ['a wait without a timeout', "{ timeout: '3d' }", '{}', "'timeout' is missing"],

@@ -12,6 +12,10 @@ const jobs = jobsIn({ query: () => assert.fail('a statement was sent') })
 const input = { label: 'a', key: 'k' }
 
 for (const [options, message] of [
+  [{ name: 'a b' }, /the name must/],
+  [{ name: '@daily' }, /the name must/],
+  [{ name: 'workflow:a' }, /reserved/],
+  [{ input: { safeParse() {} } }, /Zod older than 3.24/],
   [{ retry: 3 }, /retry must/],
   [{ retry: ['1s', 'soon'] }, /retry\[1\]/],
   [{ retry: { maxAttempts: 0 } }, /maxAttempts/],
@@ -47,8 +51,9 @@ for (const [entry, message] of [
   [{ priority: '1' }, /priority/],
   [{ uniqueKey: '' }, /uniqueKey/],
   [{ uniqueKey: 7 }, /uniqueKey/],
-  [{ delay: 500 }, /delay/],
-  [{ delay: '400d' }, /delay/],
+  [{ delay: '500' }, /delay/],
+  [{ delay: '400000d' }, /delay/],
+  [{ delay: NaN }, /delay/],
   [{ runAt: 1 }, /runAt/],
 ] as const)
   test(`a batch with ${JSON.stringify(entry)} is rejected`, async () => {

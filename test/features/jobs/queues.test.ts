@@ -21,7 +21,7 @@ for (const engine of engines) {
         { input: 1 },
         { priority: 101 },
         { uniqueKey: '' },
-        { delay: '-1s' },
+        { delay: 'soon' },
         { delay: new Date(Number.NaN) },
       ]) {
         const batch = [{ input: 'a' }, { input: 'b', ...bad }] as never

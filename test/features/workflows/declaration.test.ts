@@ -59,7 +59,7 @@ const STEPS: readonly (readonly [RegExp, (w: Untyped) => Promise<unknown>])[] = 
   [/at most 60 seconds/, (w) => w.transaction('a', nothing, { timeout: '61s' })],
   [/a wait needs a `timeout`/, (w) => w.wait('a', 'approved')],
   [/'paid' is not in the workflow's `events`/, (w) => w.wait('a', 'paid', { timeout: '1h' })],
-  [/Step 'a': .*366/, (w) => w.sleep('a', '400d')],
+  [/Step 'a': .*1,000 years/, (w) => w.sleep('a', '400000d')],
   [/'a' is used twice/, (w) => Promise.all([w.step('a', nothing), w.step('a', nothing)])],
 ]
 

@@ -161,7 +161,6 @@ export class PlannedRun {
     const planned = await plan(journal, replay, {
       source: this.#source,
       inbox: { wakes: this.#wakes, cancelReason, events },
-      clock: { wallMs: () => nowMs, monotonicMs: () => nowMs },
       startedAtMs: 0,
       now: { earliestMs: nowMs, latestMs: nowMs },
       mayStart: true,

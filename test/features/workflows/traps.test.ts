@@ -157,7 +157,7 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
   ],
   [
     'a result that cannot be stored',
-    /Step 'mail'.*cannot be stored: it has an instance of Map. Return only plain data/,
+    /Step 'mail'.*cannot be stored: .*an instance of Map would lose its content/,
     ['sent'],
     (w) =>
       w.step('mail', () => {

@@ -6,7 +6,9 @@ import type { Principal, Service, HandlerExecutor } from '../model/index.ts'
 import { confineToTenant } from './auth/index.ts'
 import type { Access, ServiceContext } from './context/index.ts'
 
-type Scope = Pick<ServiceContext, 'hooks'> & { readonly service: Pick<Service, 'tenancy'> }
+type Scope = Pick<ServiceContext, 'hooks'> & {
+  readonly service: Partial<Pick<Service, 'tenancy' | 'workflows'>>
+}
 
 /** Returns an executor that is confined to the principal's tenant and guarded by the features. */
 export function openExecutor(

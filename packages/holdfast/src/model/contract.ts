@@ -27,7 +27,13 @@ import { type FieldName, ROUTE_OPTIONS, type RouteOptions } from './http-route.t
 import { type Freshness, parseFreshness } from './freshness.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { checkIdempotencyScope, type IdempotencyScope, type Principal } from './principal.ts'
-import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
+import {
+  findSchemaProblem,
+  type InputOf,
+  type OutputOf,
+  type Schema,
+  voidSchema,
+} from './schema.ts'
 import type { Sendable } from './sendable.ts'
 import { type Streaming, unwrapOutput } from './streaming/streamed-output.ts'
 import { assertTopicName, type TopicSource } from './topic-message.ts'
@@ -569,7 +575,10 @@ export function contract<Ops extends Operations>(
   if (options.principal !== undefined) assertCompensationScopes(name, entries)
   for (const [key, op] of entries) {
     const problem =
-      op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
+      op.kind === 'event'
+        ? findSchemaProblem('payload', op.payload)
+        : (findSchemaProblem('input', op.input) ??
+          checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses))
     if (problem !== undefined) throwInvalidContract(name, `${key}: ${problem}`)
   }
   const routes = entries.flatMap(([, op]) => (op.kind === 'event' ? [] : (op.http?.route ?? [])))

@@ -8,7 +8,7 @@
  *   S1. `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction does
  *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Delay } from '../base/time/index.ts'
 import type {
   HandlerOutput,
   CallerOutput,
@@ -82,15 +82,12 @@ export type Emit<C extends Contract> = {
 export type EmitOptions =
   | {
       /** The delay before delivery, measured from the commit by the database's clock. */
-      readonly delay: Duration
+      readonly delay: Delay
       /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
       readonly cancelId?: string
     }
   | {
-      /**
-       * The time of delivery by the database's clock, at most 366 days ahead. A time in the past
-       * means immediately.
-       */
+      /** The time of delivery by the database's clock. A time in the past means immediately. */
       readonly at: Date
       /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
       readonly cancelId?: string

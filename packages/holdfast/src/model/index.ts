@@ -229,7 +229,8 @@ export {
   type FollowerContext,
   type FollowerOptions,
 } from './event-sourcing/follower.ts'
-export { unchecked } from './unchecked.ts'
+export type { Stored } from './stored.ts'
+export { type Unchecked, unchecked } from './unchecked.ts'
 export { client, type ClientDeclaration } from './client.ts'
 export { listPermissions, type Permission } from './permissions.ts'
 export {
@@ -256,7 +257,6 @@ export {
   stepGroupOf,
   type Workflow,
   workflow,
-  WORKFLOW_JOB_PREFIX,
   type WorkflowOptions,
 } from './workflows/workflow.ts'
 export {
@@ -271,7 +271,7 @@ export {
   type WorkflowWaiter,
   type WorkflowWriter,
 } from './workflows/workflow-client.ts'
-export type { StepContext, Stored, WorkflowSteps } from './workflows/workflow-steps.ts'
+export type { StepContext, WorkflowSteps } from './workflows/workflow-steps.ts'
 export type { Upcasters } from './contract.ts'
 export {
   leader,
@@ -366,7 +366,7 @@ export type { ReconciliationStatus } from './reconciliation/reconciliation-statu
 export type { ShardRate } from './sharding/shard-rate.ts'
 export type { ProjectionStatus } from './event-sourcing/projection-status.ts'
 export type { RetryPolicy } from './retry-policy.ts'
-export { type Job, job, jobOperation, type JobOptions } from './jobs/job.ts'
+export { type Job, job, jobOperation, type JobOptions, WORKFLOW_JOB_PREFIX } from './jobs/job.ts'
 export {
   type EnqueuedJob,
   type EnqueueOptions,

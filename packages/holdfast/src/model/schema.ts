@@ -46,6 +46,14 @@ export const voidSchema: Schema<void> = {
   },
 }
 
+/** Checks that an option is a Standard Schema. */
+export function findSchemaProblem(option: string, value: unknown): string | undefined {
+  if ('~standard' in Object(value)) return undefined
+  return 'safeParse' in Object(value)
+    ? `${option} is a schema of a Zod older than 3.24. Run \`npm install zod@3\` to update it`
+    : `${option} must be a schema that implements Standard Schema, or \`unchecked<Type>()\``
+}
+
 /** A path or a message can quote a whole request. */
 const ISSUE_CHARS_MAX = 1_000
 

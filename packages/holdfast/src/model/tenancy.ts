@@ -79,11 +79,14 @@ export interface BackgroundWork {
 }
 
 /** Converts an operation's name in logs, such as `notes@sweep`, to its name in `withoutTenant`. */
-export function entryPointOf(operation: string): string {
-  const [, separator, name = operation] = /^[^.<@:#]+([.<@:#])([^/]+)/.exec(operation) ?? []
+export function entryPointOf(operation: string, { workflows = [] }: BackgroundWork): string {
+  const [, separator, name = operation] = /^[^.<@:#]+([.<@:#])(.+)/s.exec(operation) ?? []
   if (separator === '@') return `schedule:${name}`
   if (separator === '#') return `job:${name}`
-  return separator === ':' ? `workflow:${name}` : name
+  if (separator !== ':') return name
+  // A step follows its workflow after a slash, and both names can contain slashes.
+  const workflow = workflows.find((each) => `${name}/`.startsWith(`${each.name}/`))
+  return `workflow:${workflow?.name ?? name}`
 }
 
 /** Checks that the service states what its work without a user does (U7). */
@@ -131,6 +134,15 @@ export function findTenantProblems(
         (name) =>
           `an anonymous request to '${name}' has no tenant, so its statements would match no rows. Set authorize.${name} to 'authenticated', or add '${name}' to tenancy.withoutTenant`,
       ),
+    ...workflows.flatMap(({ name: outer }) =>
+      workflows
+        .filter(({ name }) => name.startsWith(`${outer}/`))
+        .filter(({ name }) => isUnlisted(`workflow:${name}`) !== isUnlisted(`workflow:${outer}`))
+        .map(
+          ({ name }) =>
+            `tenancy.withoutTenant cannot tell the workflow '${name}' from a step of '${outer}'. Rename one of them`,
+        ),
+    ),
     ...recurring
       .filter(isUnlisted)
       .map(

@@ -1,17 +1,22 @@
 /**
- * A schema that does no validation, for programs that want the policies of an edge but have no
- * schemas yet.
+ * A schema that does no validation, for values that have only a type.
  */
 import type { Schema } from './schema.ts'
 
+/** The result of `unchecked`. */
+export interface Unchecked<T> extends Schema<T> {
+  readonly '~standard': Schema<T>['~standard'] & { readonly vendor: 'unchecked' }
+}
+
 /**
  * Returns a schema that accepts every value as a `T`. Nothing is validated, so the actual value can
- * have any type.
+ * have any type. In a job or a workflow, the value arrives as `Stored<T>`.
  *
  * @example
+ * const invite = job({ name: 'invite', input: unchecked<User>(), run: ({ input }) => send(input) })
  * const rate = query({ input: unchecked<string>(), output: unchecked<number>() })
  */
-export function unchecked<T>(): Schema<T> {
+export function unchecked<T>(): Unchecked<T> {
   return {
     '~standard': {
       version: 1,

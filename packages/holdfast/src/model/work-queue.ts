@@ -138,3 +138,9 @@ function checkLimit(where: string, limit: QueueLimit, otherOption: string): Queu
   if (maxPerKey !== undefined) assertCount(where, 'maxPerKey', maxPerKey, LIMIT_MAX)
   return { max, maxPerKey }
 }
+
+/** Checks the name of a job, a workflow or a schedule. */
+export function findNameProblem(name: unknown): string | undefined {
+  if (typeof name === 'string' && /^[A-Za-z\d][\w.:/-]{0,99}$/.test(name)) return undefined
+  return 'the name must start with a letter or a digit, and have at most 100 letters, digits and characters from _ - . : /'
+}

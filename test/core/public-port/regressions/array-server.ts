@@ -51,7 +51,7 @@ const { arktype } = scope({
 
 const OtherRow = z3.object(fields(z3.string()))
 const OtherTree: z3.ZodType = z3.lazy(() => z3.array(OtherRow.extend({ rows: OtherTree })))
-const other = z3
+const zod3 = z3
   .object({
     rows: z3.array(OtherRow),
     record: z3.record(OtherRow),
@@ -67,12 +67,25 @@ const orders = contract('orders', {
   zod: accept('zod', zod),
   valibot: accept('valibot', valibot),
   arktype: accept('arktype', arktype),
-  other: accept('other', other),
+  zod3: accept('zod3', zod3),
+  other: accept('other', { '~standard': zod3['~standard'] }),
 })
 const database = sql({ migrations: new URL('../../../dev/testing/migrations/', import.meta.url) })
 const ordersService = service(orders, database, {
-  authorize: { zod: 'anyone', valibot: 'anyone', arktype: 'anyone', other: 'anyone' },
-  handlers: { zod: () => {}, valibot: () => {}, arktype: () => {}, other: () => {} },
+  authorize: {
+    zod: 'anyone',
+    zod3: 'anyone',
+    valibot: 'anyone',
+    arktype: 'anyone',
+    other: 'anyone',
+  },
+  handlers: {
+    zod: () => {},
+    zod3: () => {},
+    valibot: () => {},
+    arktype: () => {},
+    other: () => {},
+  },
 })
 const { origin } = await serve(system('arrays', { services: [ordersService] }))
 process.on('message', () => process.send?.(Math.round(process.cpuUsage().user / 1_000)))

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { byLevel } from '../../../support/level.ts'
 
-const LIBRARIES = ['zod', 'valibot', 'arktype', 'other']
+const LIBRARIES = ['zod', 'zod3', 'valibot', 'arktype', 'other']
 const FIELDS = ['rows', 'record', 'strict', 'union', 'tree']
 const ITEMS = ['{}', '[]', '0', '""', 'null', '{"f0":0}', '[{},{}]', '{"rows":[{}]}']
 const BODY_BYTES = 1_000_000

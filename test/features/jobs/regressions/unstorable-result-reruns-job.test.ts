@@ -16,11 +16,9 @@ import {
 const INVALID = { allowed: /_INVALID/ }
 
 for (const [problem, value, schema] of [
-  ['has half of an emoji', '😀'.slice(0, 1), z.string()],
-  ['has a null character', '\0', z.string()],
+  ['has a Map', new Map(), z.any()],
   ['is too large', 'x'.repeat(2 ** 20), z.string()],
   ['does not match its schema', 7, z.string()],
-  ['has no schema', { id: 'message' }, undefined],
 ] as const)
   test(`a result that ${problem} fails its job at once, also from complete`, async () => {
     let runs = 0
@@ -28,7 +26,7 @@ for (const [problem, value, schema] of [
     const result = value as never
     const send = job(mail, database, {
       ...defaults,
-      ...(schema && { result: schema }),
+      result: schema,
       run({ input, complete }) {
         runs += 1
         return input === 0 ? result : complete(({ tx }) => log(tx, 'lost').then(() => result))

@@ -27,6 +27,7 @@ export function findSimulatedSystem(
 ): System | undefined {
   if (Object.values(exports).some(isSystem)) return findSystem(exports)
   const { jobs = [], workflows = [], schedules = [], dependencies = [] } = findDeclarations(exports)
+  const taken = new Set<string>()
   const entries = [
     ...jobs.map((job): Entry => [
       `enqueue-${job.name}`,
@@ -34,10 +35,7 @@ export function findSimulatedSystem(
       (context) => context.jobs.enqueue(job, context.input),
     ]),
     ...workflows.flatMap(listEntries),
-  ].map(([name, ...rest]): Entry => [
-    name.replaceAll(/[^A-Za-z\d]+(.?)/g, (_, next: string) => next.toUpperCase()).slice(0, 63),
-    ...rest,
-  ])
+  ].map(([name, ...rest]): Entry => [claimCommandName(name, taken), ...rest])
   const operations = entries.map(([name, input]) => [
     name,
     command({ input, idempotencyKey: 'from-caller' }),
@@ -56,6 +54,15 @@ export function findSimulatedSystem(
   }
   const db = sql({ migrations, migratedBy: 'external' })
   return system(WORKER, { services: [service(declared, db, options)] })
+}
+
+/** Converts a name to camel case. It adds a number if that is taken, as for `send.email` and `SendEmail`. */
+function claimCommandName(name: string, taken: Set<string>): string {
+  const words = name.replaceAll(/[^A-Za-z\d]+(.?)/g, (_, next: string) => next.toUpperCase())
+  let free = words.slice(0, 63)
+  for (let number = 2; taken.has(free); number += 1) free = `${words.slice(0, 58)}${number}`
+  taken.add(free)
+  return free
 }
 
 function listEntries(workflow: Workflow): readonly Entry[] {

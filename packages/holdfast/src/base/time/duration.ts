@@ -9,7 +9,8 @@ import { HoldfastError } from '../errors/index.ts'
  */
 export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
-const MS_PER_UNIT: Readonly<Record<string, number>> = {
+/** The length of each unit of a duration. */
+export const MS_PER_UNIT: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1_000,
   m: 60_000,

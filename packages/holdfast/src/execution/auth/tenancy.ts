@@ -45,13 +45,13 @@ export const LEAVE_TENANT: Statement = {
 
 /** Returns the executor for application code. All of its statements must go through it. */
 export function confineToTenant(
-  { tenancy }: Pick<Service, 'tenancy'>,
+  { tenancy, workflows = [] }: Partial<Pick<Service, 'tenancy' | 'workflows'>>,
   tx: Transaction,
   principal: Principal | undefined,
 ): HandlerExecutor {
   if (tenancy === undefined) return tx.application
   if (principal?.tenant === undefined) {
-    const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown')
+    const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown', { workflows })
     if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
   }
   const enter = {

@@ -7,4 +7,10 @@ export { type BackgroundOperation, startBackgroundOperation } from './background
 export { type BackgroundWorker, combineWorkers } from './background-worker.ts'
 export { type DueAt, IdleBackoff } from './idle-backoff.ts'
 export { CORE_HEARTBEATS, type DueWork } from './stored-work.ts'
-export { describeError, StoredValues, toStoredText } from './stored-values.ts'
+export {
+  describeError,
+  replaceUnstorable,
+  StoredValues,
+  toStoredKey,
+  toStoredText,
+} from './stored-values.ts'

@@ -1,6 +1,7 @@
 /**
  * Validates the application's values that background work stores, and reads them back.
  */
+import { hash } from 'node:crypto'
 import { type Code, escapeText, HoldfastError, InvalidTokenError } from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
@@ -11,6 +12,8 @@ import {
   type Upcasters,
 } from '../../model/index.ts'
 import {
+  mayHaveMarks,
+  readStored,
   type Serialized,
   serialize,
   unstorable,
@@ -20,6 +23,7 @@ import { listCombinedErrors, redactMessage, redactText } from '../../telemetry/i
 import { parsePrincipal } from '../auth/index.ts'
 
 const ID_CHARS_MAX = 255
+const KEY_PREFIX_CHARS = 200
 const MESSAGE_CHARS_MAX = 500
 const ERROR_DEPTH_MAX = 3
 const PAGE_SIZE = { default: 100, max: 1_000 }
@@ -41,8 +45,9 @@ export class StoredValues {
     schema: Schema,
     value: unknown,
     what: string,
+    destination: 'stored' | 'input' = 'stored',
   ): Promise<Serialized> => {
-    const result = await serialize(schema, value, 'stored')
+    const result = await serialize(schema, value, destination)
     if (result.issues !== undefined)
       throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)
     const bytes = Buffer.byteLength(result.text ?? '')
@@ -54,25 +59,32 @@ export class StoredValues {
   readonly parseStored = async (
     schema: Schema,
     current: { readonly version: number; readonly upcast: Upcasters },
-    json: unknown,
+    text: string | null,
     version: number,
     what: string,
   ): Promise<unknown> => {
-    const result = await validate(schema, this.upcastStored(current, json, version, what))
+    const read = (): unknown => this.upcastStored(schema, current, text, version, what)
+    const result = await validate(schema, read())
     if (result.issues === undefined) return result.value
+    if (text !== null && mayHaveMarks(text)) {
+      // The value may predate its schema, which then converts a `Date` as it would for a new value.
+      const converted = await serialize(schema, read(), 'stored')
+      if (converted.issues === undefined) return converted.parsed
+    }
     throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
   }
 
-  /** Returns a copy of stored JSON in the current version. */
+  /** Returns the data of stored text in the current version. */
   readonly upcastStored = (
+    schema: Schema,
     current: { readonly version: number; readonly upcast: Upcasters },
-    json: unknown,
+    text: string | null,
     version: number,
     what: string,
   ): unknown => {
     if (version !== current.version && current.upcast[version] === undefined)
       throw this.invalidValue(`${what} has version ${version}, which this release cannot read`)
-    let value = structuredClone(json)
+    let value = text === null ? undefined : readStored(schema, text)
     try {
       for (let from = version; from < current.version; from += 1)
         value = current.upcast[from]?.(value)
@@ -82,13 +94,21 @@ export class StoredValues {
     return value
   }
 
-  /** Checks an ID or a key. */
+  /** Checks a key, which can have any characters, and returns the result of `toStoredKey`. */
+  readonly checkKey = (value: unknown, what: string): string =>
+    toStoredKey(this.#checkLength(value, what))
+
+  /** Checks an ID, which is stored as it is, because the application reads it back. */
   readonly checkIdentifier = (value: unknown, what: string): string => {
-    if (typeof value !== 'string' || value.length === 0 || value.length > ID_CHARS_MAX)
-      throw this.invalidValue(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`)
-    const problem = unstorable(value)
+    const id = this.#checkLength(value, what)
+    const problem = unstorable(id)
     if (problem !== undefined) throw this.invalidValue(`${what} ${problem}`)
-    return value
+    return id
+  }
+
+  #checkLength(value: unknown, what: string): string {
+    if (typeof value === 'string' && value.length > 0 && value.length <= ID_CHARS_MAX) return value
+    throw this.invalidValue(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`)
   }
 
   /** Parses a principal that code outside a handler has supplied. */
@@ -148,4 +168,19 @@ function summarizeError(error: unknown, depth: number): string {
 /** Shortens and escapes text from an untrusted source. */
 export function toStoredText(text: string): string {
   return escapeText(text.slice(0, MESSAGE_CHARS_MAX).toWellFormed())
+}
+
+/** Replaces NUL and lone surrogates, which PostgreSQL cannot store as text, with U+FFFD. */
+export function replaceUnstorable(text: string): string {
+  return text.toWellFormed().replaceAll('\0', '\uFFFD')
+}
+
+/**
+ * Returns a key as text that PostgreSQL can store, which is usually the key itself. Otherwise it is
+ * a readable prefix and a hash. A key that looks like such a result is hashed too, so distinct keys stay distinct.
+ */
+export function toStoredKey(key: string): string {
+  if (unstorable(key) === undefined && !/\uFFFD#[\w-]{43}$/.test(key)) return key
+  const digest = hash('sha256', JSON.stringify(key), 'base64url')
+  return `${replaceUnstorable(key.slice(0, KEY_PREFIX_CHARS))}\uFFFD#${digest}`
 }

@@ -1,7 +1,8 @@
 /**
  * Buffers the events that a handler emits until its transaction writes them to the outbox.
  */
-import { durationMs } from '../../base/time/index.ts'
+import { types } from 'node:util'
+import { toDueTime } from '../../base/time/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
 import {
   type Contract,
@@ -188,11 +189,14 @@ function parseDeliveryTime(options: EmitOptions): DeliveryTime {
     (hasOneTime ? undefined : 'the options must have either `delay` or `at`')
   if (problem !== undefined)
     throw new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${problem}` })
+  if ('at' in options && !types.isDate(options.at))
+    throw new HoldfastError('HF_EVENT_INVALID', { detail: 'emit: `at` must be a Date' })
   const cancelable = 'cancelId' in options ? { cancelId: toStoredCancelId(options.cancelId) } : {}
-  if ('delay' in options) return { afterMs: durationMs(options.delay), ...cancelable }
-  const atMs = options.at.getTime()
-  if (Number.isFinite(atMs)) return { atMs, ...cancelable }
-  throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid date' })
+  const { inMs, atMs } = toDueTime(
+    'delay' in options ? options.delay : options.at,
+    (detail) => new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${detail}` }),
+  )
+  return atMs === undefined ? { afterMs: inMs, ...cancelable } : { atMs, ...cancelable }
 }
 
 /** Checks a cancel ID, and qualifies it with the current tenant. */

@@ -3,9 +3,10 @@
  */
 import { exponentialBackoffMs } from '../../base/async/index.ts'
 import { isHoldfastError } from '../../base/errors/index.ts'
+import type { DueTime } from '../../base/time/index.ts'
 import { describeError } from '../background/index.ts'
 import type { RetryPolicy } from '../../model/index.ts'
-import type { DueTime, Release } from './transitions.ts'
+import type { Release } from './transitions.ts'
 import { isOverridden } from '../../policy/index.ts'
 
 /** What the decision depends on. */

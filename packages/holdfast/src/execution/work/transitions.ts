@@ -1,6 +1,7 @@
 /**
  * Changes the status of an item.
  */
+import type { DueTime } from '../../base/time/index.ts'
 import { atMs, type Database, inMs, queryByIndex } from '../../db/index.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
@@ -34,11 +35,6 @@ export const CANCEL_SQL: string = `is_canceled = true, status = case when status
 /** Makes an item ready, with all of its attempts. A ready one keeps its place. One more crash parks it again. */
 export const RETRY_SQL: string = `${setStatusSql(`'ready'`, `case status when 'ready' then wake_at else clock_timestamp() end`)},
   failures = 0, retrying_since = null, retried_ms = 0, crashes = least(crashes, ${CRASHES_PARKED - 1})`
-
-/** A time that is relative to the database's clock, or absolute. */
-export type DueTime =
-  | { readonly inMs: number; readonly atMs?: never }
-  | { readonly atMs: number; readonly inMs?: never }
 
 /** How an attempt ends that has not completed its item. */
 export interface Release {

@@ -4,6 +4,7 @@
 import { toDate } from '../../base/world/index.ts'
 import { epochMs, IN_CURRENT_BUCKET } from '../../db/index.ts'
 import {
+  type EnqueueOptions,
   type Job,
   type KeyRate,
   resolveKeyRate,
@@ -34,7 +35,7 @@ export function createJobWriter(withJob: WithJob, toRead: WithJob = withJob): Jo
     unschedule: (job, id) => withJob(job, (access) => unscheduleJob(access, id)),
     setRate: (job, key, rate) => withJob(job, (access) => setRate(access, key, rate)),
     enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
-    enqueue: (job, input, options) =>
+    enqueue: (job: JobReference, input?: unknown, options?: EnqueueOptions) =>
       withJob(job, async (access) => {
         const [enqueued] = await enqueueJobs(access, [{ ...options, input }])
         assert(enqueued !== undefined, 'each entry has a result')
@@ -136,7 +137,7 @@ async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Pr
   const scope = scopeOf(job.name, {
     account: tenant,
     tenant,
-    key: jobValues.checkIdentifier(key, 'key'),
+    key: jobValues.checkKey(key, 'key'),
   })
   access.placeKey?.(key)
   try {

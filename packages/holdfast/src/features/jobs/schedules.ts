@@ -8,7 +8,7 @@ import { assertKnownOptions, type JobScheduleOptions } from '../../model/index.t
 import { type JobAccess, toRow } from './enqueue.ts'
 import { jobValues } from './values.ts'
 
-const { checkIdentifier, invalidValue } = jobValues
+const { checkIdentifier, checkKey, invalidValue } = jobValues
 
 /** One statement copies the inputs of a whole batch, so large ones would delay other schedules. */
 const INPUT_BYTES_MAX = 16 * 1024
@@ -31,7 +31,7 @@ const UPSERT = `
 export async function scheduleJob(
   access: JobAccess,
   id: string,
-  options: JobScheduleOptions<unknown>,
+  options: Omit<JobScheduleOptions<never>, 'input'> & { readonly input?: unknown },
 ): Promise<void> {
   const { job, executor, principal } = access
   assertKnownOptions(`a schedule of '${job.name}'`, options, ['cron', 'timeZone', 'input'])
@@ -75,5 +75,5 @@ export function parseSlots(
 }
 
 function select({ job, principal }: JobAccess, id: string): readonly string[] {
-  return [job.name, principal?.tenant ?? '', checkIdentifier(id, 'the ID of a schedule')]
+  return [job.name, principal?.tenant ?? '', checkKey(id, 'the ID of a schedule')]
 }

@@ -64,11 +64,12 @@ export const JOB_DUE_WORK: DueWork = {
     const isLeftOut = `(bucket = ${SERVICE_BUCKET} and (status = 'scheduled' or name <> all('{${names}}')))`
     return `
       with running as materialized (select name from hf.job where status = 'running')
-      select coalesce(replace(name, ':', ' ') || ' ' || run_id, concat('job ', name, ' ', id)) as name, 1 as timers, error as detail,
+      select coalesce(regexp_replace(name, ':', ' ') || ' ' || run_id, concat('job ', name, ' ', id)) as name, 1 as timers, error as detail,
         greatest(wake_at, rate_end, ${selectRoundedRetry(jobs)}) as due_at,
         status = 'blocked' as is_awaited, case when status = 'running' then id end as running_job,
-        replace(parent->>'name', ':', ' ') || ' ' || (parent->>'runId') as parent,
-        run_id is not null and (checkpoint->>'cycle')::int >= ${CYCLES_AWAITED} and checkpoint->'failure' is null and error is null as is_endless
+        regexp_replace(parent->>'name', ':', ' ') || ' ' || (parent->>'runId') as parent,
+        case when run_id is null then false
+          else (checkpoint->>'cycle')::int >= ${CYCLES_AWAITED} and checkpoint->'failure' is null and error is null end as is_endless
       from hf.job, lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
       where expires_at is null and ${isOwnedSql()} and not ${isLeftOut} and (status <> 'ready' or rate_end is not null
         or not exists (select from running where running.name = job.name or job.crashes > 1))

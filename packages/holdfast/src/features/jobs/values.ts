@@ -1,20 +1,14 @@
 /**
  * Checks the values that a job stores.
  */
-import { types } from 'node:util'
-import { type Duration, durationMs } from '../../base/time/index.ts'
-import type { Clock } from '../../base/world/index.ts'
-import { StoredValues } from '../../execution/background/index.ts'
-import type { DueTime } from '../../execution/work/index.ts'
+import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
-import { unstorable } from '../../model/serialization/index.ts'
 
 /** Its functions throw HF_JOB_INVALID. */
 export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', 1024 * 1024)
 
 const { invalidValue, parseStored, serializeBounded } = jobValues
 
-const DELAY_MS_MAX = 366 * 86_400_000
 const MESSAGE_CHARS_MAX = 500
 
 /** Returns a result or a checkpoint as JSON text, or null for `undefined`. */
@@ -26,7 +20,8 @@ export async function encodeValue(
   const schema = job[part]
   if (schema !== undefined)
     return (await serializeBounded(schema, value, `the ${part} of '${job.name}'`)).text ?? null
-  if (value === undefined) return null
+  // A reused function often returns something that nobody reads, and its work has succeeded.
+  if (value === undefined || part === 'result') return null
   throw invalidValue(`'${job.name}' has a ${part} to store, but declares no \`${part}\` schema`)
 }
 
@@ -41,24 +36,7 @@ export async function decodeValue(
   const what = `the stored ${part} of '${job.name}'`
   if (text === null && part !== 'input') return undefined
   if (schema === undefined) throw invalidValue(`this release has no schema for ${what}`)
-  return parseStored(schema, job, text === null ? undefined : JSON.parse(text), version, what)
-}
-
-/** Checks a delay. It may be zero, because it is often computed. */
-export function toDueTime(delay: Duration | Date, clock: Clock): DueTime {
-  if (types.isDate(delay)) {
-    if (delay.getTime() <= clock.wallMs() + DELAY_MS_MAX)
-      return { atMs: Math.max(delay.getTime(), 0) }
-    throw invalidValue('a delay must end at a valid date, at most 366 days ahead')
-  }
-  try {
-    return { inMs: /^0(?:ms|[smhd])$/.test(delay) ? 0 : durationMs(delay) }
-  } catch (cause) {
-    throw invalidValue(
-      "a delay must be a Date or a duration of at most 366 days, such as '30s'",
-      cause,
-    )
-  }
+  return parseStored(schema, job, text, version, what)
 }
 
 /** Returns a progress as JSON text. */
@@ -67,9 +45,9 @@ export function encodeProgress(progress: JobProgress): string {
   const { done, total = 0, message = '' } = progress
   if (!Number.isFinite(done) || !Number.isFinite(total))
     throw invalidValue('the `done` and `total` of a progress must be finite numbers')
-  if (typeof message !== 'string' || message.length > MESSAGE_CHARS_MAX || unstorable(message))
+  if (typeof message !== 'string' || message.length > MESSAGE_CHARS_MAX)
     throw invalidValue(
-      `the message of a progress must be valid text of at most ${MESSAGE_CHARS_MAX} characters`,
+      `the message of a progress must be text of at most ${MESSAGE_CHARS_MAX} characters`,
     )
-  return JSON.stringify(progress)
+  return JSON.stringify({ ...progress, message: progress.message && replaceUnstorable(message) })
 }

@@ -98,13 +98,7 @@ export async function* workflowEvents(
     } else {
       let text = ''
       for (const each of page.chunks) {
-        const chunk = await workflowValues.parseStored(
-          output,
-          UNVERSIONED,
-          JSON.parse(each.data),
-          1,
-          'a chunk',
-        )
+        const chunk = await workflowValues.parseStored(output, UNVERSIONED, each.data, 1, 'a chunk')
         // The function was declared for this workflow's output.
         text += `id: ${each.id}\ndata: ${await encodeEvent(route, toEvent(chunk as never))}\n\n`
         seen = each.id

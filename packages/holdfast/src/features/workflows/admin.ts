@@ -19,6 +19,7 @@ import {
   WORKFLOW_JOB_PREFIX,
   type WorkflowStatus,
 } from '../../model/index.ts'
+import { withoutMarks } from '../../model/serialization/index.ts'
 import { cancelRun, type RunKey, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import { type Entry, type Header, type Journal, mayNeedUndo } from './journal.ts'
 import type { PendingEvent } from './planner.ts'
@@ -168,6 +169,10 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
   } = toJournal(checkpoint, archive)
   return {
     ...details,
+    input: details.input && withoutMarks(details.input),
+    pendingEvents: details.pendingEvents.map((each) =>
+      Object.assign(each, { payload: withoutMarks(each.payload) }),
+    ),
     cycle,
     pivot,
     failure,

@@ -14,7 +14,14 @@ import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { usesReceipts } from '../../execution/index.ts'
 import { CANCEL_SQL, RETRY_SQL, setStatusSql } from '../../execution/work/index.ts'
-import { capture, toSchemaInput } from '../../model/serialization/index.ts'
+import { describeIssues } from '../../model/index.ts'
+import {
+  capture,
+  captureForKey,
+  toSchemaInput,
+  withoutMarks,
+  writeStored,
+} from '../../model/serialization/index.ts'
 import {
   addReceipts,
   RECEIPTS_MAX,
@@ -75,8 +82,10 @@ const UNDO_RUNS = changeSql(
 const REOPEN_JOBS = changeSql(`is_canceled = false, status = 'failed'`, `= ${failed}`)
 const RETRY_JOBS = changeSql(RETRY_SQL, `= ${failed}`)
 
+// The checkpoint of a job is the application's value (T4 in `stored-json.ts`).
 const FIND_FAILED = `
-  select count(*) over ()::int, coalesce(run_id, id::text) as id, error, checkpoint->'failure'->>'code' as code,
+  select count(*) over ()::int, coalesce(run_id, id::text) as id, error,
+    case when run_id is not null then checkpoint->'failure'->>'code' end as code,
     case when status = 'completed' then 'compensated' else status end as status
   from (${childrenSql('*', `= ${failed}`, '$2')}) as child limit 1`
 
@@ -195,8 +204,7 @@ async function readPage(
   const { job } = look.request
   // A cursor in an old form would make `items` start again from the beginning.
   const json =
-    after &&
-    workflowValues.upcastStored(job, JSON.parse(after.text), after.version, 'the last item')
+    after && workflowValues.upcastStored(job.input, job, after.text, after.version, 'the last item')
   const page = {
     tx: look.executor,
     after: after && toSchemaInput(job.input, json),
@@ -208,7 +216,10 @@ async function readPage(
     throw invalidValue(
       `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,
     )
-  if (inputs.some((each) => textOf(look, each) === after?.text))
+  if (
+    after &&
+    inputs.map((each) => withoutMarks(textOf(look, each))).includes(withoutMarks(after.text))
+  )
     throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
   return inputs
 }
@@ -218,9 +229,18 @@ function lenient(_key: string, value: unknown): unknown {
 }
 
 /** An invalid item still has to serve as the cursor. */
-function textOf({ request }: ChildLook, item: unknown): string {
-  const captured = capture(request.job.input, item, 'stored')
-  return JSON.stringify(captured.issues === undefined ? captured.json : item, lenient) ?? 'null'
+function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
+  const { input } = request.job
+  const captured = copy(input, item, 'stored')
+  if (captured.issues === undefined) return writeStored(input, captured.json) ?? 'null'
+  try {
+    return JSON.stringify(item, lenient) ?? 'null'
+  } catch (cause) {
+    throw invalidValue(
+      `an input of its child is invalid: ${describeIssues(captured.issues)}`,
+      cause,
+    )
+  }
 }
 
 /** Returns the errors of the items that were not started. */
@@ -243,7 +263,8 @@ async function start(
     const rows: Row[] = []
     for (const [index, input] of inputs.entries()) {
       // Two items can be equal, and after a restore another item can have the same position.
-      const key = deriveKey(parent.key, started + invalid + index, textOf(look, input))
+      const text = withoutMarks(textOf(look, input, captureForKey))
+      const key = deriveKey(parent.key, started + invalid + index, text)
       await toRow(input, key).then(
         (row) => rows.push(row),
         (error: unknown) => errors.push(error),

@@ -67,7 +67,7 @@ export type WithWorkflow = <T>(
 
 type SendResult = Awaited<ReturnType<WorkflowWriter['send']>>
 
-const { checkIdentifier, checkPage, invalidValue, serializeBounded } = workflowValues
+const { checkIdentifier, checkKey, checkPage, invalidValue, serializeBounded } = workflowValues
 
 /** Creates a `workflows` object, whose `get` and `list` use `toRead`. */
 export function createWorkflowWriter(
@@ -102,8 +102,8 @@ export function keyOf(
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
 }
 
-/** The SQL for a `WorkflowStatus`, or for `unmatched`. */
-export const STATUS_SQL = `(case when status = 'unmatched' then status when is_canceled then 'abandoned'
+/** The SQL for a `WorkflowStatus`, or for `unmatched`. It never reads the checkpoint of a job (T4 in `stored-json.ts`). */
+export const STATUS_SQL = `(case when status = 'unmatched' or run_id is null then status when is_canceled then 'abandoned'
   when status = 'completed' then case when error is null then 'completed' else 'compensated' end
   when checkpoint->'failure' is null then 'running' else 'compensating' end)`
 
@@ -137,7 +137,7 @@ export async function toRunRow(
   const { text, passedText, parsed } = await encodeInput(job, input)
   // Both functions were declared for this workflow's input.
   const id = checkIdentifier(workflow.id(parsed as never), `the ID of '${name}'`)
-  const key = job.key ? checkIdentifier(job.key(parsed as never), `the key of '${name}'`) : ''
+  const key = job.key ? checkKey(job.key(parsed as never), `the key of '${name}'`) : ''
   place?.(parsed, key)
   // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
   const passed = jsonOf({ text: passedText })

@@ -15,11 +15,11 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
-import { type Clock, devHooks } from '../../base/world/index.ts'
+import { toDueTime } from '../../base/time/index.ts'
+import { devHooks } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import type { EdgeOperation } from '../../model/index.ts'
-import { toDueTime } from '../jobs/index.ts'
 import {
   type Entry,
   hasEnded,
@@ -65,7 +65,6 @@ export interface Inbox {
 export interface Circumstances {
   readonly source: ReplaySource
   readonly inbox: Inbox
-  readonly clock: Clock
   readonly startedAtMs: number
   /** The database's current time lies between these two, so that no timer can end early. */
   readonly now: { readonly earliestMs: number; readonly latestMs: number }
@@ -384,8 +383,10 @@ class Planner {
   }
 
   #beginTimer(request: TimerRequest): Entry {
-    const { now, clock } = this.#circumstances
-    const { inMs = 0, atMs } = this.#checked(request, () => toDueTime(request.until, clock))
+    const { now } = this.#circumstances
+    const { inMs = 0, atMs } = this.#checked(request, () =>
+      toDueTime(request.until, workflowValues.invalidValue),
+    )
     const entry = this.#journal.set(this.#create(request), { dueAtMs: atMs ?? now.latestMs + inMs })
     this.#journal.notices.push({ change: 'step-started', entry })
     return entry
@@ -507,7 +508,7 @@ class Planner {
     const { earliestMs, latestMs } = this.#circumstances.now
     if (sent.mayHaveEffect !== true && sent.wasRefused !== true) {
       const serialized = await this.#checked(request, () =>
-        workflowValues.serializeBounded(operation.input, inputOf(), 'its input'),
+        workflowValues.serializeBounded(operation.input, inputOf(), 'its input', 'input'),
       )
       const sentAtMs = operation.kind === 'command' ? earliestMs : undefined
       return { input: serialized.text ?? '', sentAtMs }

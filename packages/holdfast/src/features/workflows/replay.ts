@@ -11,7 +11,7 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import { drainMicrotasks, rejectionWatcher } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
-import { describeError, toStoredText } from '../../execution/background/index.ts'
+import { describeError, toStoredKey, toStoredText } from '../../execution/background/index.ts'
 import {
   deepFreeze,
   describeIssues,
@@ -298,14 +298,16 @@ export class Replay {
       )
   }
 
-  #request(name: string, build: () => Request): StepPromise {
+  #request(given: string, build: (name: string) => Request): StepPromise {
+    // A name can include a part of the input. `build` rejects one that is not a string.
+    const name = typeof given === 'string' ? toStoredKey(given) : given
     const subject = `Step '${name}'`
     this.#assertInFunction(subject)
     if (this.requests.has(name) || this.#changes.has(name) || name === ON_COMPENSATED)
       this.#reject(`${subject} is used twice. Give each its own name, such as \`${name}:\${n}\``)
     let request: Request
     try {
-      request = build()
+      request = build(name)
     } catch (error) {
       this.#reject(`${subject}: ${describeProblem(error)}`)
     }
@@ -327,22 +329,22 @@ export class Replay {
     const run =
       (kind: FunctionRequest['kind']) =>
       (name: string, work: FunctionRequest['work'], options: Options = {}) =>
-        this.#request(name, () => build.function(kind, name, work, options))
+        this.#request(name, (stored) => build.function(kind, stored, work, options))
     return {
       id: unqualifyId(runId),
       principal: deepFreeze(principal),
       step: run('step'),
       transaction: run('transaction'),
       call: (name: string, operation: EdgeOperation, input: unknown, options: Options = {}) =>
-        this.#request(name, () => build.call(name, operation, input, options)),
+        this.#request(name, (stored) => build.call(stored, operation, input, options)),
       sleep: (name: string, until: TimerRequest['until']) =>
-        this.#request(name, () => build.sleep(name, until)),
+        this.#request(name, (stored) => build.sleep(stored, until)),
       wait: (name: string, types: string | readonly string[], options: Options = {}) =>
-        this.#request(name, () => build.wait(name, types, options)),
+        this.#request(name, (stored) => build.wait(stored, types, options)),
       child: (name: string, child: object, input: unknown, options: Options = {}) =>
-        this.#request(name, () => build.child(name, child, input, options)),
+        this.#request(name, (stored) => build.child(stored, child, input, options)),
       fanOut: (name: string, child: object, options: Options = {}) =>
-        this.#request(name, () => build.fanOut(name, child, options)),
+        this.#request(name, (stored) => build.fanOut(stored, child, options)),
       again: (input: unknown) => this.#again(input),
       abort: (code: string) => this.#abort(code),
       since: (change: string) => this.#since(change),
@@ -414,8 +416,7 @@ function findDifference(entry: Entry, request: Request, isCommitted: boolean): s
 /** Returns a new copy of the input of a run's cycle. @throws HF_WORKFLOW_INVALID */
 export function parseInput({ workflow, input, version }: ReplaySource): Promise<unknown> {
   const { job } = workflow
-  const json: unknown = input === null ? undefined : JSON.parse(input)
-  return workflowValues.parseStored(job.input, job, json, version, 'the stored input')
+  return workflowValues.parseStored(job.input, job, input, version, 'the stored input')
 }
 
 /** Returns an event as a wait returns it. @throws HF_WORKFLOW_INVALID */
@@ -427,8 +428,13 @@ export async function parseEvent(
   const what = `the event '${type}'`
   if (source === undefined) throw workflowValues.invalidValue(`${what} is no longer in \`events\``)
   const declared = '~standard' in source ? { payload: source, version, upcast: {} } : source.event
-  const json: unknown = JSON.parse(payload)
-  const parsed = await workflowValues.parseStored(declared.payload, declared, json, version, what)
+  const parsed = await workflowValues.parseStored(
+    declared.payload,
+    declared,
+    payload,
+    version,
+    what,
+  )
   return { type, payload: parsed }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Delay, Duration } from '../../base/time/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
 import {
   assertKnownOptions,
@@ -49,7 +49,7 @@ export interface CallRequest extends Common {
 /** A `wait`, or a `sleep`, which has no types. */
 export interface TimerRequest extends Common {
   readonly kind: 'sleep' | 'wait'
-  readonly until: Duration | Date
+  readonly until: Delay
   readonly types: readonly string[]
   readonly match?: Work | undefined
 }

@@ -247,7 +247,6 @@ export class WorkflowAttempt implements WorkAttempt {
     const planned = await plan(journal, replay, {
       source: this.#source,
       inbox: this.#inbox,
-      clock: serviceContext.world.clock,
       startedAtMs: claimed.enqueuedAtMs,
       now,
       mayStart: !isTurnOver && !isStopping,

@@ -37,7 +37,6 @@ test('a result whose JSON would be incomplete, endless or too large is rejected'
     [{ found: new Map([[1, 2]]) }, /an instance of Map/],
     [new Response('a'), /an instance of _?Response/],
     [[Promise.resolve()], /an instance of Promise/],
-    [new Error('a'), /an instance of Error/],
     [cycle, /circular/],
     ['é'.repeat(512 * 1024), /more than 1 MiB/],
   ] as const)

@@ -1,16 +1,18 @@
 /**
  * Converts the values that a run stores to and from text.
  *
- * Results have no schema, so they are JSON in which a tag such as `{"~date": …}` stands for what JSON would change.
+ * A result is plain data, like any value without a schema. Its text is JSON in which a tag such as `{"~date": …}`
+ * stands for what JSON would change. That differs from `stored-json.ts`, because version 0.2 replays the same journals.
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import { isHoldfastError } from '../../base/errors/index.ts'
 import { parseDateMs, toDate } from '../../base/world/index.ts'
 import { describeError, StoredValues } from '../../execution/background/index.ts'
-import type { Job } from '../../model/index.ts'
-import { isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
+import { describeIssues, type Job, unchecked } from '../../model/index.ts'
+import { capture, isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
 
 const BYTES_MAX = 1024 * 1024
+const UNTYPED = unchecked()
 
 /** Its functions throw HF_WORKFLOW_INVALID. */
 export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
@@ -19,14 +21,10 @@ const { invalidValue, serializeBounded } = workflowValues
 
 /** Returns a value as JSON text, which is empty for `undefined`. @throws HF_WORKFLOW_INVALID */
 export function encodeResult(value: unknown, what: string): string {
-  if (value === undefined) return ''
-  let text: string
-  try {
-    text = JSON.stringify(value, replace) ?? ''
-  } catch (cause) {
-    const [reason] = String(Object(cause).message).split('\n', 1)
-    throw invalidValue(`${what} cannot be stored: ${reason}. Return only plain data`, cause)
-  }
+  const data = capture(UNTYPED, value, 'stored')
+  if (data.issues !== undefined)
+    throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, data.cause)
+  const text = JSON.stringify(data.json, replace) ?? ''
   if (Buffer.byteLength(text) <= BYTES_MAX) return text
   throw invalidValue(`${what} has more than 1 MiB. Save it elsewhere, and return its ID`)
 }
@@ -40,27 +38,14 @@ export function decodeResult(text: string | null | undefined): unknown {
 function replace(this: unknown, key: string, json: unknown): unknown {
   const value: unknown = Reflect.get(Object(this), key)
   if (types.isDate(value)) return { '~date': json }
-  if (typeof json === 'bigint') return { '~bigint': String(json) }
+  if (typeof value === 'bigint') return { '~bigint': String(value) }
   if (typeof json === 'number' && !Number.isFinite(json)) return { '~number': String(json) }
   if (json === undefined && Array.isArray(this)) return { '~undefined': true }
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return json
-  if (hasHiddenState(json)) throw new TypeError(`it has an instance of ${json.constructor.name}`)
   if (!Object.keys(json).some((name) => name.startsWith('~'))) return json
   return Object.fromEntries(
     Object.entries(json).map(([name, each]) => [name.replace(/^~/, '~~'), each]),
   )
-}
-
-/** True for an object such as a `Map` or a `Response`, whose JSON would be empty or incomplete. */
-function hasHiddenState(value: object): boolean {
-  if (isPlainObject(value)) return false
-  if (types.isPromise(value) || types.isNativeError(value)) return true
-  for (let each = Object.getPrototypeOf(value); each !== null; each = Object.getPrototypeOf(each)) {
-    const properties = Object.entries(Object.getOwnPropertyDescriptors(each))
-    if (properties.some(([name, property]) => 'get' in property && name !== '__proto__'))
-      return true
-  }
-  return false
 }
 
 function revive(_key: string, json: unknown): unknown {

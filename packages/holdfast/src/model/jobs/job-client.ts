@@ -1,7 +1,7 @@
 /**
  * The `jobs` object of a handler's context, which enqueues, reads and cancels jobs.
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Delay } from '../../base/time/index.ts'
 import type { KeyRate } from '../work-queue.ts'
 
 /** Identifies a declared job and carries the types of its input and its result. */
@@ -63,8 +63,8 @@ export interface JobSnapshot<Result> {
 
 /** When a job runs, and what makes it a duplicate. */
 export interface EnqueueOptions {
-  /** A duration, or a time at most 366 days ahead, by the database's clock. @defaultValue none */
-  readonly delay?: Duration | Date | undefined
+  /** A duration, milliseconds or a time. One in the past means now. @defaultValue none */
+  readonly delay?: Delay | undefined
   /**
    * An integer from -100 to 100. Among one account's ready jobs with this name, higher ones start first.
    *
@@ -123,6 +123,8 @@ export interface JobReader {
 
 /** Enqueues and cancels jobs in a transaction. Nothing changes unless it commits. */
 export interface JobWriter extends JobReader {
+  /** Enqueues a job that needs no input. */
+  enqueue(job: JobReference<undefined>): Promise<EnqueuedJob>
   /**
    * Enqueues a job, which runs for the current principal.
    *
@@ -165,7 +167,9 @@ export interface JobWriter extends JobReader {
   schedule<Input>(
     job: JobReference<Input>,
     id: string,
-    options: JobScheduleOptions<NoInfer<Input>>,
+    options:
+      | JobScheduleOptions<NoInfer<Input>>
+      | (undefined extends Input ? Omit<JobScheduleOptions<never>, 'input'> : never),
   ): Promise<void>
   /**
    * Removes a schedule, and returns whether it existed. A job that it has already enqueued still runs.

@@ -1,7 +1,7 @@
 /**
  * What the function of a job receives and returns.
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Delay, Duration } from '../../base/time/index.ts'
 import type { Contract } from '../contract.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { PrincipalContext } from '../principal.ts'
@@ -32,7 +32,7 @@ export interface CheckpointSaver<Checkpoint> {
 export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
   extends BasePrepareContext<Tx>, PrincipalContext<C>, CheckpointSaver<Checkpoint> {
   readonly id: string
-  /** The input, as parsed by the job's schema. */
+  /** The input, as parsed by the job's schema, or as plain data if it has none. */
   readonly input: Input
   /** The time for which a schedule has enqueued the job, if one has. */
   readonly slot: Date | undefined
@@ -64,5 +64,5 @@ export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
     options?: JobTransactionOptions,
   ) => JobEnding
   /** Return this to run again after a duration or at a time, as a `Retry-After` header asks. */
-  readonly retryAfter: (delay: Duration | Date) => JobEnding
+  readonly retryAfter: (delay: Delay) => JobEnding
 }

@@ -9,13 +9,20 @@ import { assertKnownOptions, assertOneOf, invalidDeclaration, optionMs } from '.
 import type { CheckedRun } from '../output-check.ts'
 import type { PrincipalContext } from '../principal.ts'
 import type { TransactionContext } from '../handler.ts'
-import { type QueueLimits, type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
+import {
+  findNameProblem,
+  type QueueLimits,
+  type QueueOptions,
+  resolveQueueOptions,
+} from '../work-queue.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
 import { type Schedule, scheduleOperation } from '../schedules/schedule.ts'
-import type { InputOf, OutputOf, Schema } from '../schema.ts'
+import { findSchemaProblem, type InputOf, type Schema } from '../schema.ts'
 import type { ShardKey, ShardKeyFunction } from '../sharding/sharding-options.ts'
 import type { MaybeSharded } from '../sharding/sharding.ts'
 import { findCallerLocation } from '../source-location.ts'
+import type { InferredFrom, StoredOutput } from '../stored.ts'
+import { type Unchecked, unchecked } from '../unchecked.ts'
 import type { JobReference } from './job-client.ts'
 import type { JobContext, JobEnding } from './job-context.ts'
 
@@ -27,17 +34,21 @@ export interface JobOptions<
   R extends Schema,
   P extends Schema,
 > extends QueueOptions {
-  /** Identifies the job in its service's database, such as `'export'`. */
+  /** Identifies the job in its service's database, such as `'export'` or `'email.send'`. */
   readonly name: string
-  /** The input, the result and the checkpoint are each stored as JSON of at most 1 MiB. */
-  readonly input: I
-  /** @defaultValue the job returns nothing */
+  /**
+   * A schema, or `unchecked<Type>()`. The input, the result and the checkpoint are each stored as JSON of at most 1 MiB.
+   *
+   * @defaultValue any value is accepted, and arrives as `Stored` describes
+   */
+  readonly input?: I
+  /** A schema, or `unchecked<Type>()`. @defaultValue no result is stored */
   readonly result?: R
   /** It must accept its own output. @defaultValue every attempt starts from the beginning */
   readonly checkpoint?: P
   /** Runs at least once. If it throws, it is retried. */
   readonly run: (
-    context: JobContext<C, Tx, OutputOf<I>, InputOf<R>, OutputOf<P>>,
+    context: JobContext<C, Tx, StoredOutput<I>, InputOf<R>, StoredOutput<P>>,
   ) => Promise<InputOf<R> | JobEnding> | InputOf<R> | JobEnding
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
@@ -48,7 +59,7 @@ export interface JobOptions<
   readonly onFailed?: (
     context: TransactionContext<C, Tx> & {
       readonly id: string
-      readonly input: OutputOf<I>
+      readonly input: StoredOutput<I>
       readonly error: string
     },
   ) => unknown
@@ -58,7 +69,7 @@ export interface JobOptions<
    *
    * @defaultValue each account is one group
    */
-  readonly key?: (input: OutputOf<I>) => string
+  readonly key?: (input: StoredOutput<I>) => string
   /**
    * What happens if an unfinished job has the same `uniqueKey`.
    *
@@ -148,7 +159,13 @@ const OPTIONS: readonly string[] = [
   'shardBy',
 ]
 
-const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
+/** Precedes the name of a workflow in that of its job. No declared job's name starts with it. */
+export const WORKFLOW_JOB_PREFIX = 'workflow:'
+
+/** The function whose annotated parameter gives the type of an input without a schema. */
+interface AnnotatedOptions<Input> {
+  readonly run: (context: { readonly input: Input }) => unknown
+}
 
 /**
  * Declares a job. It exists only if the transaction that enqueues it commits, and the transaction of `complete`
@@ -169,17 +186,21 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9-]{0,62}$/
  * })
  */
 export function job<
-  I extends Schema,
+  Input = unknown,
+  I extends Schema = Unchecked<Input>,
   R extends Schema = Schema<void, void>,
   P extends Schema = Schema<never, never>,
   Run = unknown,
 >(
-  options: JobOptions<Contract, HandlerExecutor, I, R, P> & CheckedRun<InputOf<R>, Run>,
-): Job<InputOf<I>, OutputOf<R>>
+  options: JobOptions<Contract, HandlerExecutor, I, R, P> &
+    CheckedRun<InputOf<R>, Run> &
+    InferredFrom<Input, AnnotatedOptions<Input>>,
+): Job<InputOf<I>, StoredOutput<R>>
 export function job<
   C extends Contract,
   Tx,
-  I extends Schema,
+  Input = unknown,
+  I extends Schema = Unchecked<Input>,
   R extends Schema = Schema<void, void>,
   P extends Schema = Schema<never, never>,
   IsSharded extends boolean = false,
@@ -189,11 +210,12 @@ export function job<
   db: MaybeSharded<Tx, IsSharded>,
   options: JobOptions<C, Tx, I, R, P> &
     CheckedRun<InputOf<R>, Run> &
-    JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
-): Job<InputOf<I>, OutputOf<R>>
+    InferredFrom<Input, AnnotatedOptions<Input>> &
+    JobShardKey<NoInfer<C>, StoredOutput<NoInfer<I>>, NoInfer<IsSharded>>,
+): Job<InputOf<I>, StoredOutput<R>>
 export function job(...args: unknown[]): Job {
   const [owner, options] = splitArguments<AnyOptions>(args)
-  const { name, input, result, checkpoint, run, key, onFailed } = options
+  const { name, input = unchecked(), result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`
   assertKnownOptions(where, options, OPTIONS)
@@ -242,10 +264,14 @@ export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
 /** Checks the name, the schemas, the functions and the limits. */
 export function findJobProblem(declared: Job): string | undefined {
   const { name, input, result = input, checkpoint = input, run, key, concurrency, rate } = declared
-  if (typeof name !== 'string' || !NAME_PATTERN.test(name))
-    return `the name must match ${NAME_PATTERN.source}`
-  for (const [option, value] of Object.entries({ input, result, checkpoint }))
-    if (!('~standard' in Object(value))) return `${option} must be a schema`
+  const problem =
+    findNameProblem(name) ??
+    findSchemaProblem('input', input) ??
+    findSchemaProblem('result', result) ??
+    findSchemaProblem('checkpoint', checkpoint)
+  if (problem !== undefined) return problem
+  if (declared.workflow === undefined && name.startsWith(WORKFLOW_JOB_PREFIX))
+    return `the prefix '${WORKFLOW_JOB_PREFIX}' is reserved for the runs of workflows. Use 'workflow.' instead`
   for (const [option, value] of Object.entries({
     run,
     key: key ?? run,

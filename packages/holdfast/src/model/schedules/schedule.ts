@@ -14,7 +14,7 @@ import {
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from '../options.ts'
 import type { RetryPolicy } from '../retry-policy.ts'
 import { findCallerLocation } from '../source-location.ts'
-import { type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
+import { findNameProblem, type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
 
 /** When a schedule runs, and what happens to the slots that it misses. */
 export interface ScheduleOptions extends Pick<QueueOptions, 'retry'> {
@@ -86,7 +86,6 @@ export interface Schedule<C extends Contract = Contract, Tx = unknown> {
   '~within'?(contract: C, tx: Tx): void
 }
 
-const NAME = /^[A-Za-z][\w-]{0,62}$/
 const CATCH_UP_DEFAULT = 100
 const CATCH_UP_MAX = 1_000
 const TIMEOUT_MS_MAX = 3_600_000
@@ -110,12 +109,8 @@ export function schedule<C extends Contract = Contract, Tx = HandlerExecutor>(
   definition: HandlerDefinition<SchedulePrepareContext<Tx>, ScheduleContext<C, Tx>, void>,
 ): Schedule<C, Tx> {
   const where = `schedule '${name}'`
-  if (!NAME.test(name)) {
-    throw invalidDeclaration(
-      where,
-      'the name must start with a letter and have at most 63 letters, digits, hyphens or underscores',
-    )
-  }
+  const problem = findNameProblem(name)
+  if (problem !== undefined) throw invalidDeclaration(where, problem)
   assertKnownOptions(where, options, [
     'cron',
     'timeZone',

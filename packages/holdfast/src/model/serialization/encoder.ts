@@ -1,5 +1,6 @@
 /**
  * Copies the declared part of a value into plain JSON data, and rejects what JSON would change.
+ * For a job or a workflow, the copy can also hold what `plain-data.ts` allows.
  *
  * It runs synchronously, so the copy is a snapshot. It never reads an undeclared field, which may
  * therefore hold anything.
@@ -8,7 +9,8 @@ import { isDeepStrictEqual, types } from 'node:util'
 import type { Issue } from '../index.ts'
 import { parseTimestamp } from '../../base/world/index.ts'
 import { DEPTH_MAX } from './json.ts'
-import { restoreDates } from './dates.ts'
+import { clone, restoreDates } from './dates.ts'
+import { toPlainData } from './plain-data.ts'
 import { ShapeCache } from './shape-cache.ts'
 import {
   ANY,
@@ -34,7 +36,9 @@ export interface EncoderOptions {
   /** True if a bigint stays in place, because the caller can write it in a URL. */
   readonly keepsBigints?: boolean | undefined
   /** True if the JSON goes into a `jsonb` column, which cannot hold NUL or a lone surrogate. */
-  readonly isStored?: boolean | undefined
+  readonly isJsonb?: boolean | undefined
+  /** True if the result is plain data for `writeStoredJson`. `untypedDates` then has no effect. */
+  readonly isPlainData?: boolean | undefined
   /** Levels of nesting that an envelope adds around the value. */
   readonly depth?: number | undefined
 }
@@ -108,6 +112,10 @@ class Encoder {
 
   encode(shape: Shape, value: unknown): unknown {
     if (value === null || value === undefined) return value
+    if (this.#options.isPlainData === true) {
+      const isNumeric = typeof value === 'bigint' || typeof value === 'number'
+      if (shape.kind === 'any' || isNumeric) return this.#plainData(value)
+    }
     if (typeof value !== 'object' && typeof value !== 'string') return this.#primitive(value)
     if (shape.kind === 'union') return this.#union(shape, value)
     if (shape.kind === 'intersection')
@@ -143,6 +151,13 @@ class Encoder {
     return result.json
   }
 
+  #plainData(value: unknown): unknown {
+    return toPlainData(
+      value,
+      (message, path) => new Unserializable([{ path: this.#printablePath(path), message }]),
+    )
+  }
+
   #primitive(value: unknown): unknown {
     if (typeof value === 'boolean') return value
     // JSON writes -0 as 0.
@@ -158,7 +173,7 @@ class Encoder {
   #string(shape: Shape, text: string): string {
     if (shape.kind === 'date' && parseTimestamp(text) !== undefined)
       throw this.#error('the schema declares a Date, but this is a string. Send a Date')
-    const problem = this.#options.isStored === true ? unstorable(text) : undefined
+    const problem = this.#options.isJsonb === true ? unstorable(text) : undefined
     if (problem !== undefined) throw this.#error(`the text ${problem}`, 'text')
     return text
   }
@@ -199,6 +214,8 @@ class Encoder {
       this.#removed += 1
       return this.#object(shape, value, new Set([...Object.keys(value), ...shape.fields.keys()]))
     }
+    if (shape.kind === 'object' && this.#options.isPlainData === true)
+      return this.encode(shape, this.#plainData(value))
     const toJSON: unknown = Reflect.get(value, 'toJSON')
     if (this.#options.untypedDates === 'keep' && typeof toJSON === 'function')
       return this.encode(ANY, toJSON.call(value))
@@ -234,7 +251,7 @@ class Encoder {
   #key(key: string): string {
     if (key === '__proto__')
       throw this.#error("the key '__proto__' could change a prototype. Rename or remove it")
-    const problem = this.#options.isStored === true ? unstorable(key) : undefined
+    const problem = this.#options.isJsonb === true ? unstorable(key) : undefined
     if (problem !== undefined) throw this.#error(`the key ${problem}`, 'text')
     return key
   }
@@ -245,7 +262,7 @@ class Encoder {
       this.#path.push(index)
       const item = shape === undefined ? ANY : itemShape(shape, index, items.length)
       if (item === undefined) this.#remove(shape?.isStrict === true)
-      else if (items[index] === undefined)
+      else if (items[index] === undefined && this.#options.isPlainData !== true)
         throw this.#error('undefined in an array would arrive as null. Remove it or send null')
       else copy.push(this.encode(item, items[index]))
       this.#path.pop()
@@ -270,7 +287,7 @@ class Encoder {
     const whole = shape.parse(value)
     if (!(whole instanceof Promise)) {
       if (whole.issues !== undefined) throw this.#errorFrom(whole.issues)
-      if (isDeepStrictEqual(whole, shape.parse(restoreDates(shape, copyOf(json))))) return json
+      if (isDeepStrictEqual(whole, shape.parse(restoreDates(shape, clone(json))))) return json
     }
     throw this.#error(
       'the preprocessing step may read undeclared fields. Declare its input, as in z.object({ ... }).transform(fn)',
@@ -313,7 +330,7 @@ class Encoder {
     for (const option of options) {
       try {
         const json = this.encode(option.shape(), value)
-        const verdict = option.parse(restoreDates(option.shape(), copyOf(json)))
+        const verdict = option.parse(restoreDates(option.shape(), clone(json)))
         if (verdict instanceof Promise) matches.push({ option, json, verdict: undefined })
         else if (verdict.issues === undefined) matches.push({ option, json, verdict })
         else if (issues.length === 0) issues = verdict.issues
@@ -338,7 +355,7 @@ class Encoder {
     if (chosen?.verdict === undefined) return chosen?.json
     for (const option of options) {
       if (option === chosen.option) break
-      const verdict = option.parse(restoreDates(option.shape(), copyOf(chosen.json)))
+      const verdict = option.parse(restoreDates(option.shape(), clone(chosen.json)))
       if (verdict instanceof Promise || verdict.issues !== undefined) continue
       if (isDeepStrictEqual(verdict.value, chosen.verdict.value)) break
       throw this.#error(`as JSON, the value matches another option of the union. ${DISCRIMINATE}`)
@@ -362,8 +379,8 @@ class Encoder {
   }
 
   /** Escaped, because the message may itself be stored in PostgreSQL. */
-  #printablePath(): readonly string[] {
-    return this.#path
+  #printablePath(below: readonly string[] = []): readonly string[] {
+    return [...this.#path, ...below]
       .slice(0, PATH_SEGMENTS_MAX)
       .map((key) => JSON.stringify(String(key).slice(0, SEGMENT_CHARS_MAX)).slice(1, -1))
   }
@@ -390,11 +407,6 @@ function preferDateOptions(
 
 function hasDateOption(options: readonly UnionOption[]): boolean {
   return options.some(({ shape }) => shape().kind === 'date')
-}
-
-/** Copies the JSON that will be sent, so that a transform cannot modify it. */
-function copyOf(json: unknown): unknown {
-  return JSON.parse(JSON.stringify(json))
 }
 
 /** Another part of an intersection may declare the keys that a strict part does not. */

@@ -6,14 +6,18 @@ export { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './j
 export { holdsSecret, isSecretName } from './secrets.ts'
 export {
   capture,
+  captureForKey,
   jsonOf,
   parsedAsData,
+  readStored,
   type Rejection,
   type Serialization,
   serialize,
   type Serialized,
+  writeStored,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
+export { mayHaveMarks, withoutMarks } from './stored-json.ts'
 export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
 export {
   andThen,

@@ -12,6 +12,7 @@ import type { Schema } from '../index.ts'
 import { childrenOf } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { ANY, isPlainObject } from './shape.ts'
+import { isZod3 } from './zod3.ts'
 
 /** Matches a name in snake case. */
 const SECRET_NAME =
@@ -36,7 +37,8 @@ export function holdsSecret(schema: Schema, json: unknown, parsed: unknown = jso
 
 function findSecretNames(schema: Schema): ReadonlySet<string> | 'unknown' {
   const root = shapeOf(schema) ?? ANY
-  if (root === ANY) return 'unknown'
+  // Version 0.2 did not know the fields of a Zod 3 schema, and its stored hashes must still match.
+  if (root === ANY || isZod3(schema)) return 'unknown'
   const names = new Set<string>()
   const seen = new Set([root])
   for (const shape of seen) {

@@ -17,11 +17,13 @@
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import type { Issue, Schema } from '../index.ts'
-import { andThen, type ValidationResult, validate } from './validate.ts'
+import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
 import { ANY, isPlainObject } from './shape.ts'
+import { readStoredJson, writeStoredJson } from './stored-json.ts'
+import { isZod3 } from './zod3.ts'
 
 /** Why a value cannot be sent. `cause` is what the schema or a getter threw. */
 export interface Rejection {
@@ -51,7 +53,7 @@ export interface Serialized {
 /** The result of `serialize`. */
 export type Serialization = Serialized | Rejection
 
-/** What a value is sent as. */
+/** What a value is sent as. `stored` is for jobs and workflows, and `readStored` reads its text. */
 export type Destination =
   | 'input'
   | 'external input'
@@ -65,8 +67,8 @@ const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
   'external input': { untypedDates: 'stringify' },
   output: { untypedDates: 'reject' },
   'business error': { untypedDates: 'reject', depth: 1 },
-  event: { untypedDates: 'reject', isStored: true },
-  stored: { untypedDates: 'reject', isStored: true },
+  event: { untypedDates: 'reject', isJsonb: true },
+  stored: { untypedDates: 'reject', isPlainData: true },
 }
 
 /**
@@ -78,11 +80,27 @@ export function serialize(
   value: unknown,
   destination: Destination,
 ): Serialization | Promise<Serialization> {
+  if (destination !== 'stored' || shapeOf(schema) !== undefined)
+    return serializeAs(schema, value, destination)
+  // Only the schema knows whether it expects a `Date` or a timestamp, so it is offered both.
+  const json = capture(schema, value, 'input')
+  return andThen(serializeAs(schema, value, 'stored'), (first) => {
+    if (first.issues === undefined || json.issues !== undefined) return first
+    return andThen(serializeAs(schema, json.json, 'stored'), (next) => (next.issues ? first : next))
+  })
+}
+
+function serializeAs(
+  schema: Schema,
+  value: unknown,
+  destination: Destination,
+): Serialization | Promise<Serialization> {
   const captured = capture(schema, value, destination)
   if (captured.issues !== undefined)
     return captured.isFromSchema === true ? withHints(captured, value) : captured
   // Written first, because a transform may modify its argument.
-  const text: string | undefined = JSON.stringify(captured.json)
+  const text: string | undefined =
+    destination === 'stored' ? writeStored(schema, captured.json) : JSON.stringify(captured.json)
   return andThen(validate(schema, captured.json), (verdict) => {
     if (verdict.issues !== undefined) return withHints(verdict, value)
     const whole = { text, parsed: verdict.value }
@@ -90,6 +108,17 @@ export function serialize(
       return destination === 'output' || destination === 'event' ? asNull(schema, whole) : whole
     return shapeOf(schema) === undefined ? pruneByResult(schema, text, whole) : whole
   })
+}
+
+/** Returns the text of a value that was captured as `stored`. */
+export function writeStored(schema: Schema, data: unknown): string | undefined {
+  const restored = attempt(() => toSchemaInput(schema, data))
+  return writeStoredJson(data, restored.issues === undefined ? restored.json : data)
+}
+
+/** Returns a new copy of the data in stored text, for `validate`. An earlier schema may have written it. */
+export function readStored(schema: Schema, text: string): unknown {
+  return readStoredJson(text, { hasSchema: shapeOf(schema) !== ANY })
 }
 
 /** JSON data, or the reason why there is none. */
@@ -106,6 +135,18 @@ export function capture(schema: Schema, value: unknown, destination: Destination
     if (shape !== undefined) return encode(shape, value, options)
     return encode(ANY, value, { ...options, untypedDates: 'stringify' })
   })
+}
+
+/**
+ * Copies the part of a value from which an idempotency key is derived. With Zod 3 that includes the
+ * undeclared fields, because the keys that version 0.2 has sent must not change.
+ */
+export function captureForKey(schema: Schema, value: unknown, destination: Destination): Captured {
+  if (isZod3(schema)) {
+    const whole = attempt(() => encode(ANY, value, { untypedDates: 'stringify' }))
+    if (whole.issues === undefined) return whole
+  }
+  return capture(schema, value, destination)
 }
 
 /**
@@ -182,13 +223,14 @@ function pruneByResult(
   text: string,
   whole: Serialized,
 ): Serialization | Promise<Serialization> {
-  const json = restrict(JSON.parse(text), whole.parsed)
-  const pruned = JSON.stringify(json)
+  const json = restrict(readStored(schema, text), whole.parsed)
+  // For JSON data, this is the text of `JSON.stringify`.
+  const pruned = writeStoredJson(json)
   if (pruned === text) return whole
   return andThen(validate(schema, json), (verdict) => {
     if (isSame(verdict, whole.parsed)) return { text: pruned, parsed: whole.parsed }
     const message =
-      'the schema reshapes an object, so its declared fields are unknown. Use Zod 4, Valibot or ArkType, or move the transform into the handler'
+      'the schema reshapes an object, so its declared fields are unknown. Use Zod, Valibot or ArkType, or move the transform into the handler'
     return { issues: [{ message }] }
   })
 }

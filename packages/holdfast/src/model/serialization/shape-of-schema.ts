@@ -6,6 +6,7 @@ import { arktypeShape } from './arktype.ts'
 import { ANY, type Shape } from './shape.ts'
 import { valibotShape } from './valibot.ts'
 import { zodShape } from './zod.ts'
+import { zod3Shape } from './zod3.ts'
 
 const known = new WeakMap<Schema, Shape | undefined>()
 
@@ -19,7 +20,7 @@ export function shapeOf(schema: Schema): Shape | undefined {
   const shape =
     vendor === 'holdfast' || vendor === 'unchecked'
       ? ANY
-      : (zodShape(schema) ?? valibotShape(schema) ?? arktypeShape(schema))
+      : (zodShape(schema) ?? zod3Shape(schema) ?? valibotShape(schema) ?? arktypeShape(schema))
   known.set(schema, shape)
   return shape
 }

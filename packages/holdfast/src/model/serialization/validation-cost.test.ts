@@ -8,6 +8,8 @@ import { describeIssues, type Schema } from '../index.ts'
 import { decodeTextFields } from './text-fields.ts'
 import { publicIssues, validate } from './validate.ts'
 
+const opaque = (schema: Schema): Schema => ({ '~standard': schema['~standard'] })
+
 const fields = <T>(count: number, value: T, prefix = 'f'): Record<string, T> =>
   Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, value]))
 const repeat = (count: number, value: unknown): unknown[] =>
@@ -33,8 +35,9 @@ const HOSTILE: Readonly<Record<string, readonly [Schema, unknown]>> = {
   'arrays that Valibot reads as objects': [v.array(ValibotRow), repeat(9_000, [])],
   'empty objects in an asynchronous schema': [v.arrayAsync(AsyncRow), empties],
   'empty objects in ArkType': [ArkRow.array(), empties],
-  'empty objects in another library': [z3.array(z3.object({})), repeat(10_001, {})],
-  'many values in another library': [z3.array(z3.string()), repeat(100_001, 0)],
+  'empty objects in Zod 3': [z3.array(z3.object(fields(10, z3.string()))), empties],
+  'empty objects in another library': [opaque(z3.array(z3.object({}))), repeat(10_001, {})],
+  'many values in another library': [opaque(z3.array(z3.string())), repeat(100_001, 0)],
   'invalid items after valid ones': [z.array(Row), [...rows, ...empties]],
   'scalars that fail a check': [z.array(z.number().min(1)), repeat(60_000, 0)],
   'objects that fail a refinement': [z.array(z.object({}).refine(() => false)), repeat(60_000, {})],
@@ -82,7 +85,8 @@ const LEGITIMATE: Readonly<Record<string, readonly [Schema, unknown]>> = {
   'rows in Valibot': [v.array(ValibotRow), rows],
   'rows in an asynchronous schema': [v.arrayAsync(AsyncRow), rows],
   'rows in ArkType': [ArkRow.array(), rows],
-  'rows in another library': [z3.array(z3.object(fields(10, z3.string()))), rows],
+  'rows in Zod 3': [z3.array(z3.object(fields(10, z3.string()))), rows],
+  'rows in another library': [opaque(z.array(Row)), rows],
   numbers: [z.array(z.number()), repeat(200_000, 1)],
   'empty objects with optional fields': [z.array(Row.partial()), empties],
   dates: [z.array(z.date()), repeat(60_000, '2026-01-01T00:00:00.000Z')],

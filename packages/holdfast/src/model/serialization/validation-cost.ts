@@ -77,7 +77,7 @@ function assertFewValues(
   if (isObject) seen.objects += 1
   if (seen.values > OPAQUE_VALUES_MAX || seen.objects > OPAQUE_OBJECTS_MAX) {
     throw new TooComplexError(
-      `the value has more than ${OPAQUE_OBJECTS_MAX} objects or ${OPAQUE_VALUES_MAX} values, which is the limit for this schema library. Send fewer, or use Zod 4, Valibot or ArkType`,
+      `the value has more than ${OPAQUE_OBJECTS_MAX} objects or ${OPAQUE_VALUES_MAX} values, which is the limit for this schema library. Send fewer, or use Zod, Valibot or ArkType`,
     )
   }
   // A value that is passed within the process can have a cycle.

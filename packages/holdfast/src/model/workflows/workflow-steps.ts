@@ -1,13 +1,14 @@
 /**
  * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Delay, Duration } from '../../base/time/index.ts'
 import type { CallerInput, CallerOutput, Contract } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { JobReference } from '../jobs/job-client.ts'
 import type { PrincipalContext, PrincipalOf } from '../principal.ts'
 import type { Schema } from '../schema.ts'
+import type { Stored } from '../stored.ts'
 import type { QueueOptions } from '../work-queue.ts'
 import type { WorkflowReference } from './workflow-client.ts'
 
@@ -20,22 +21,6 @@ export interface CommandNeedsAnIdempotencyKey {
 export interface PivotIsNeverCompensated {
   readonly '~rule': 'PivotIsNeverCompensated'
 }
-
-/** A run's journal cannot hold a function, a symbol, a Map or a Set. Return plain data from the step. */
-export interface NotStoredInTheJournal {
-  readonly '~rule': 'NotStoredInTheJournal'
-}
-
-/** A value as it comes back from a run's journal: JSON, with dates and bigints, and without methods. */
-export type Stored<T> = unknown extends T
-  ? T
-  : T extends string | number | boolean | bigint | Date | null | void
-    ? T
-    : T extends { toJSON(): infer Json }
-      ? Json
-      : T extends CallableFunction | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-        ? NotStoredInTheJournal
-        : { [K in keyof T]: Stored<T[K]> }
 
 /** What the function of a `step` receives. It holds no transaction. */
 export interface StepContext<C extends Contract, Tx, Chunk = never>
@@ -201,17 +186,17 @@ export interface WorkflowSteps<
       (Op extends { readonly kind: 'query' } ? unknown : CommandNeedsCompensateOrPivot<Op, never>),
     input: CallerInput<NoInfer<Op>>,
   ): Promise<CallerOutput<Op>>
-  /** Waits for a duration or until a time, at most 366 days ahead, by the database's clock. It holds no worker. */
-  sleep(name: string, until: Duration | Date): Promise<void>
+  /** Waits for a duration or until a time, by the database's clock. It holds no worker. */
+  sleep(name: string, until: Delay): Promise<void>
   /**
    * Takes the oldest event that has one of the types and satisfies `match`, including one that arrived before
-   * this step. Returns `undefined` after the timeout, which is at most 366 days ahead. It holds no worker.
+   * this step. Returns `undefined` after the timeout. It holds no worker.
    */
   wait<Type extends keyof Events & string>(
     name: string,
     types: Type | readonly Type[],
     options: {
-      readonly timeout: Duration | Date
+      readonly timeout: Delay
       /** Other events stay for later waits. @defaultValue every event matches */
       readonly match?: (event: ReceivedWorkflowEvent<Events, NoInfer<Type>>) => boolean
     },

@@ -16,15 +16,23 @@ import {
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
-import { findJobProblem, type Job, type JobShardKey, splitArguments } from '../jobs/job.ts'
+import {
+  findJobProblem,
+  type Job,
+  type JobShardKey,
+  splitArguments,
+  WORKFLOW_JOB_PREFIX,
+} from '../jobs/job.ts'
 import { assertKnownOptions, invalidDeclaration, optionMs } from '../options.ts'
-import type { InputOf, OutputOf, Schema } from '../schema.ts'
+import { findSchemaProblem, type InputOf, type Schema } from '../schema.ts'
 import type { ShardKeyFunction } from '../sharding/sharding-options.ts'
 import type { EventShardKey, MaybeSharded } from '../sharding/sharding.ts'
 import { findCallerLocation } from '../source-location.ts'
+import type { InferredFrom, Stored, StoredOutput } from '../stored.ts'
+import { type Unchecked, unchecked } from '../unchecked.ts'
 import { type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
 import type { WorkflowFailure, WorkflowReference } from './workflow-client.ts'
-import type { Stored, WorkflowSteps } from './workflow-steps.ts'
+import type { WorkflowSteps } from './workflow-steps.ts'
 
 /** Connects a declared event to runs. `on` creates it. */
 export interface EventSource<E = NamedOperation<Event>> {
@@ -47,7 +55,7 @@ type ReceivedPayloads<Events> = {
   readonly [K in keyof Events]: Events[K] extends EventSource<infer E>
     ? ReceivedPayload<E>
     : Events[K] extends Schema
-      ? OutputOf<Events[K]>
+      ? StoredOutput<Events[K]>
       : never
 }
 
@@ -83,10 +91,14 @@ export interface WorkflowOptions<
 > extends QueueOptions {
   /** Identifies the workflow in its service's database, such as `'checkout'`. */
   readonly name: string
-  /** It is stored as JSON of at most 1 MiB. */
-  readonly input: I
+  /**
+   * A schema, or `unchecked<Type>()`. The input is stored as JSON of at most 1 MiB.
+   *
+   * @defaultValue any value is accepted, and arrives as `Stored` describes
+   */
+  readonly input?: I
   /** Returns the ID of the run, 1 to 255 characters. Each ID starts once per tenant, while it is retained. */
-  readonly id: (input: OutputOf<I>) => string
+  readonly id: (input: StoredOutput<I>) => string
   /** What a run can wait for, by type: a schema for `workflows.send`, or a declared event from `on`. @defaultValue none */
   readonly events?: Events
   /** The schema of the chunks that steps can `write` to the run's output stream. @defaultValue no stream */
@@ -97,13 +109,13 @@ export interface WorkflowOptions<
    */
   readonly run: (
     w: WorkflowSteps<C, Tx, InputOf<I>, ReceivedPayloads<Events>, InputOf<O>>,
-    input: OutputOf<I>,
+    input: StoredOutput<I>,
   ) => Promise<R>
   /** Runs in one transaction after the last compensation, for example to reject the order. @defaultValue none */
   readonly onCompensated?: (
     context: TransactionContext<C, Tx> & {
       readonly id: string
-      readonly input: OutputOf<I>
+      readonly input: StoredOutput<I>
       readonly failure: WorkflowFailure
     },
   ) => unknown
@@ -115,7 +127,7 @@ export interface WorkflowOptions<
    */
   readonly timeout?: Duration
   /** Groups a tenant's runs, as the `key` of a job does. @defaultValue each account is one group */
-  readonly key?: (input: OutputOf<I>) => string
+  readonly key?: (input: StoredOutput<I>) => string
   /** How long a finished run keeps its ID, and how long an event waits for its run to start. @defaultValue '30d' */
   readonly retention?: Duration
   /** The version of the input's schema. Older releases do not run a newer one. @defaultValue 1 */
@@ -164,8 +176,10 @@ const OPTIONS: readonly string[] = [
   'shardBy',
 ]
 
-/** Precedes the name of a workflow in that of its job. No declared job has a colon in its name. */
-export const WORKFLOW_JOB_PREFIX = 'workflow:'
+/** The function whose annotated parameter gives the type of an input without a schema. */
+interface AnnotatedOptions<Input> {
+  readonly id: (input: Input) => unknown
+}
 
 /**
  * Declares a workflow. Either its function returns, or every step that may have had an effect is compensated, in
@@ -186,18 +200,21 @@ export const WORKFLOW_JOB_PREFIX = 'workflow:'
  * })
  */
 export function workflow<
-  I extends Schema,
-  R,
+  Input = unknown,
+  I extends Schema = Unchecked<Input>,
+  R = unknown,
   Events extends EventTable = NoEvents,
   O extends Schema = Schema<never, never>,
 >(
-  options: WorkflowOptions<Contract, HandlerExecutor, I, R, Events, O>,
-): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>>
+  options: WorkflowOptions<Contract, HandlerExecutor, I, R, Events, O> &
+    InferredFrom<Input, AnnotatedOptions<Input>>,
+): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, StoredOutput<O>>
 export function workflow<
   C extends Contract,
   Tx,
-  I extends Schema,
-  R,
+  Input = unknown,
+  I extends Schema = Unchecked<Input>,
+  R = unknown,
   Events extends EventTable = NoEvents,
   O extends Schema = Schema<never, never>,
   IsSharded extends boolean = false,
@@ -205,11 +222,22 @@ export function workflow<
   contract: C,
   db: MaybeSharded<Tx, IsSharded>,
   options: WorkflowOptions<C, Tx, I, R, Events, O> &
-    JobShardKey<NoInfer<C>, OutputOf<NoInfer<I>>, NoInfer<IsSharded>>,
-): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, OutputOf<O>>
+    InferredFrom<Input, AnnotatedOptions<Input>> &
+    JobShardKey<NoInfer<C>, StoredOutput<NoInfer<I>>, NoInfer<IsSharded>>,
+): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, StoredOutput<O>>
 export function workflow(...args: unknown[]): Workflow {
   const [owner, options] = splitArguments<AnyOptions>(args)
-  const { name, input, id, events = {}, output, run, onCompensated, key, timeout } = options
+  const {
+    name,
+    input = unchecked(),
+    id,
+    events = {},
+    output,
+    run,
+    onCompensated,
+    key,
+    timeout,
+  } = options
   const { version = 1, upcast = {} } = options
   const where = `workflow '${name}'`
   assertKnownOptions(where, options, OPTIONS)
@@ -257,7 +285,8 @@ function findProblem(declared: Workflow): string | undefined {
   const { job, id, run, onCompensated = run, output = job.input, events } = declared
   for (const [option, value] of Object.entries({ id, run, onCompensated }))
     if (typeof value !== 'function') return `${option} must be a function`
-  if (!('~standard' in Object(output))) return 'output must be a schema'
+  const problem = findSchemaProblem('output', output)
+  if (problem !== undefined) return problem
   const invalid = Object.entries(events).find(
     ([, each]) => !('~standard' in Object(each)) && typeof Object(each).id !== 'function',
   )

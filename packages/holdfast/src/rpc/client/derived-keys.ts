@@ -34,7 +34,7 @@ import {
   invalidDeclaration,
 } from '../../model/index.ts'
 import { type Claim, slowHashSync } from '../../execution/index.ts'
-import { capture, canonicalJson, holdsSecret } from '../../model/serialization/index.ts'
+import { canonicalJson, captureForKey, holdsSecret } from '../../model/serialization/index.ts'
 import { withInternalOptions } from './internal-options.ts'
 
 /** Derives the idempotency keys for one run of a handler. */
@@ -57,7 +57,7 @@ export class IdempotencyKeyDeriver {
     const needsKey = operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
     if (!needsKey || options.idempotencyKey !== undefined) return options
     // Undeclared fields are not sent and may differ between runs, so they must not change the key.
-    const sent = capture(operation.input, input, 'external input')
+    const sent = captureForKey(operation.input, input, 'external input')
     // An invalid input needs no key, because the `input` stage will reject the call.
     if (sent.issues !== undefined) return options
     const { name, compensates } = operation

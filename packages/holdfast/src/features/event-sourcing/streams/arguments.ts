@@ -43,13 +43,16 @@ export function keyOf(scope: StreamScope, stream: Stream, id: unknown): StreamKe
 }
 
 /** Returns the tenant whose streams the current operation may use, or '' if there is none. */
-export function currentTenant({ name, streams, tenancy }: Service, stream: Stream): string {
+export function currentTenant(
+  { name, streams, tenancy, workflows }: Service,
+  stream: Stream,
+): string {
   if (!streams.includes(stream))
     throw invalidUse(stream, `it is not in the \`streams\` of the service '${name}'`)
   if (tenancy === undefined) return ''
   const { principal, operation = 'unknown' } = currentContext() ?? {}
   if (principal?.tenant !== undefined) return principal.tenant
-  const entryPoint = entryPointOf(operation)
+  const entryPoint = entryPointOf(operation, { workflows })
   if (tenancy.withoutTenant?.includes(entryPoint) === true) return ''
   throw invalidUse(
     stream,

@@ -38,7 +38,7 @@ export async function readFeed(
 ): Promise<HistoryPage> {
   const { operation = '', caller = '' } = currentContext() ?? {}
   // Any other query could have a public route, which would expose the streams of all tenants.
-  if (!isHistoryQuery(service.contract['~contract'].operations[entryPointOf(operation)]))
+  if (!isHistoryQuery(service.contract['~contract'].operations[entryPointOf(operation, service)]))
     throw invalidUse(stream, '`feed` can only implement a query that `streamHistory` declares')
   const tenant = currentTenant(service, stream)
   const foreign = types.find((type) => !stream.events.some(({ name }) => name === type))

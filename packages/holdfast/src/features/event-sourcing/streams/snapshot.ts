@@ -60,7 +60,7 @@ export async function snapshotStatement(
       fix: 'Make `snapshot.schema` describe the whole state, without transforms, and keep the state small.',
     })
   if (snapshot === undefined) return reject('has no schema')
-  const result = await serialize(snapshot.schema, state, 'stored')
+  const result = await serialize(snapshot.schema, state, 'input')
   if (result.issues !== undefined)
     return reject(`does not match its schema: ${describeIssues(result.issues)}`)
   const { text = 'null', parsed } = result

@@ -204,7 +204,7 @@ const SAMPLE_JOBS = ['scheduled', 'ready']
     (status) => `select sample.* from unnest($1::text[]) as declared(wanted), lateral (
       select ${JOB_COLUMNS}, context->'principal' as principal from hf.job
       where name = wanted and status = '${status}' and bucket >= 0 and parent is null
-        and checkpoint->'startedAtMs' is null limit 20) as sample`,
+        and case when run_id is not null then checkpoint->'startedAtMs' end is null limit 20) as sample`,
   )
   .join(' union all ')
 

@@ -1,0 +1,41 @@
+/**
+ * The time until work is due. Unlike a duration in a declaration, a delay is often computed from
+ * data, so it can be years long or already over.
+ */
+import { types } from 'node:util'
+import { type Duration, MS_PER_UNIT } from './duration.ts'
+
+/**
+ * A duration such as `'30s'` or `'730d'`, a number of milliseconds, or a time by the database's clock.
+ * Zero, a negative delay and a time in the past mean now. The limits are 1,000 years and the year 9999.
+ */
+export type Delay = Duration | number | Date
+
+/** Milliseconds from now, or since the Unix epoch, by the database's clock. */
+export type DueTime =
+  | { readonly inMs: number; readonly atMs?: never }
+  | { readonly atMs: number; readonly inMs?: never }
+
+const DELAY_MS_MAX = 1_000 * 366 * 86_400_000
+
+/** The end of the year 9999, which is the last that RFC 3339 can express. */
+const TIME_MS_MAX = 253_402_300_799_999
+
+/** Checks a delay. @throws the result of `toError` if it is invalid. */
+export function toDueTime(delay: Delay, toError: (detail: string) => Error): DueTime {
+  if (types.isDate(delay)) {
+    if (delay.getTime() <= TIME_MS_MAX) return { atMs: Math.max(delay.getTime(), 0) }
+    throw toError('a delay must end at a valid date before the year 10000')
+  }
+  const ms = typeof delay === 'number' ? delay : parseMs(delay)
+  if (ms <= DELAY_MS_MAX) return { inMs: Math.max(ms, 0) }
+  throw toError(
+    "a delay must be a Date, a number of milliseconds or a duration such as '30s', of at most 1,000 years",
+  )
+}
+
+/** Returns `NaN` for invalid text. A computed amount can have a sign and an exponent. */
+function parseMs(duration: Duration): number {
+  const [, amount, unit = ''] = /^([\d.e+-]+)(ms|s|m|h|d)$/.exec(duration) ?? []
+  return Number(amount) * (MS_PER_UNIT[unit] ?? NaN)
+}

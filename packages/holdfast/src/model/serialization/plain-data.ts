@@ -1,0 +1,119 @@
+/**
+ * The rule for a value that a job or a workflow stores, and that no schema describes (ADR 0110).
+ *
+ * Plain data is JSON, plus dates, bigints, non-finite numbers and `undefined` in an array. The type
+ * `Stored` states the same rule for the compiler.
+ */
+import { types } from 'node:util'
+import { toDate } from '../../base/world/index.ts'
+import { isPlainObject } from './shape.ts'
+
+/** Too few levels to overflow the stack of Node.js or of PostgreSQL's JSON parser. */
+const DEPTH_MAX = 500
+
+/** More values than fit into 1 MiB. Shared references can make a small object expand exponentially. */
+const VALUES_MAX = 1_000_000
+
+/** The fields of an `Error` that are not enumerable. */
+const ERROR_FIELDS = ['name', 'message', 'stack', 'cause', 'errors']
+
+/**
+ * Copies a value as plain data. An instance becomes its `toJSON` result or its enumerable fields.
+ * Functions and symbols are left out.
+ *
+ * @param toError - Creates the error that is thrown for a part whose content would be lost.
+ */
+export function toPlainData(
+  root: unknown,
+  toError: (message: string, path: readonly string[]) => Error,
+): unknown {
+  const path: string[] = []
+  const ancestors = new Set<unknown>()
+  let count = 0
+
+  function copyAt(key: string, value: unknown): unknown {
+    if ((count += 1) > VALUES_MAX || path.length >= DEPTH_MAX) {
+      const message = `it has more than ${VALUES_MAX} values or ${DEPTH_MAX} levels. Save it elsewhere, and pass its ID`
+      throw toError(message, [])
+    }
+    path.push(key)
+    const result = copy(value)
+    path.pop()
+    return result
+  }
+
+  function copy(given: unknown): unknown {
+    const value = unwrap(given, path.at(-1) ?? '')
+    if (typeof value === 'function' || typeof value === 'symbol') return undefined
+    // JSON writes -0 as 0.
+    if (typeof value === 'number') return value + 0
+    if (typeof value !== 'object' || value === null) return value
+    if (types.isDate(value)) return toDate(value.getTime())
+    if (ancestors.has(given))
+      throw toError('the value is circular. Pass an ID instead of the nested object', path)
+    ancestors.add(given)
+    const result = Array.isArray(value)
+      ? Array.from(value, (item, index) => copyAt(String(index), item))
+      : copyFields(value)
+    ancestors.delete(given)
+    return result
+  }
+
+  function copyFields(value: object): object {
+    const keys = isError(value)
+      ? [...new Set([...ERROR_FIELDS, ...Object.keys(value)])]
+      : Object.keys(value)
+    if (hasHiddenContent(value, keys)) {
+      const name = String(Reflect.get(Object(value.constructor), 'name'))
+      throw toError(`an instance of ${name} would lose its content. ${fixFor(value)}`, path)
+    }
+    const entries = keys.map((key) => [key, copyAt(key, Reflect.get(value, key))] as const)
+    // Unlike an assignment, `fromEntries` treats `__proto__` as an ordinary key.
+    return Object.fromEntries(entries.filter(([, field]) => field !== undefined))
+  }
+
+  return copy(root)
+}
+
+/** Applies `toJSON` once, and unboxes a primitive, as `JSON.stringify` does. */
+function unwrap(value: unknown, key: string): unknown {
+  if (typeof value !== 'object' || value === null || types.isDate(value)) return value
+  if (types.isBoxedPrimitive(value)) return value.valueOf()
+  const toJSON: unknown = Reflect.get(value, 'toJSON')
+  return typeof toJSON === 'function' ? toJSON.call(value, key) : value
+}
+
+/** A `DOMException`, such as the reason of an aborted signal, is not a native error on Node.js 22. */
+function isError(value: object): boolean {
+  return types.isNativeError(value) || Reflect.get(value, Symbol.toStringTag) === 'DOMException'
+}
+
+/** True for a container, a stream or a promise, and for an instance that has only private state. */
+function hasHiddenContent(value: object, keys: readonly string[]): boolean {
+  if (isThenable(value)) return true
+  if (isPlainObject(value)) return false
+  if (types.isMap(value) || types.isSet(value) || ArrayBuffer.isView(value)) return true
+  if (Symbol.asyncIterator in value) return true
+  if (keys.length > 0) return false
+  return Symbol.toStringTag in value || Symbol.iterator in value || hasGetter(value)
+}
+
+function isThenable(value: object): boolean {
+  return typeof Reflect.get(value, 'then') === 'function'
+}
+
+function hasGetter(value: object): boolean {
+  for (let each = Object.getPrototypeOf(value); each !== null; each = Object.getPrototypeOf(each)) {
+    const properties = Object.entries(Object.getOwnPropertyDescriptors(each))
+    if (properties.some(([name, property]) => 'get' in property && name !== '__proto__'))
+      return true
+  }
+  return false
+}
+
+function fixFor(value: object): string {
+  if (isThenable(value)) return 'Await it first'
+  if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
+    return "Pass Buffer.from(value).toString('base64')"
+  return Symbol.iterator in value ? 'Pass [...value]' : 'Pass the fields that you need'
+}

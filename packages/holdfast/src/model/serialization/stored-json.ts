@@ -1,0 +1,93 @@
+/**
+ * Writes and reads the text of the inputs, results, checkpoints and events of jobs and workflows.
+ *
+ * The text is ordinary JSON. A value that JSON lacks is a string with a mark, which is one character
+ * that is written as an escape although it needs none. The bigint 12 is `"1\u0032"`, and the string
+ * '12' is `"12"`.
+ *
+ * Invariants:
+ *   T1. `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate a mark,
+ *       and text that version 0.2 has stored has none.
+ *   T2. A reader that ignores marks, such as version 0.2 or the console, sees the same structure,
+ *       with a string in place of each marked value.
+ *   T3. The text is stored as `json` or `text`, and read as text. `jsonb` would remove the marks.
+ *   T4. The text can contain NUL and lone surrogates, on which PostgreSQL's JSON operators fail. No
+ *       statement applies an operator to it.
+ *
+ * ASP.NET AJAX marked its dates with a redundant escape too. Rejected alternatives: ADR 0110.
+ */
+import { types } from 'node:util'
+import { assert } from '../../base/errors/index.ts'
+import { parseTimestamp, toDate } from '../../base/world/index.ts'
+
+/** The mark of a timestamp that a schema declares as a date is its `T`. Any other is the last character. */
+const DECLARED_DATE = escapeCharacter('T')
+
+const INVALID_DATE = 'Invalid Date'
+
+/**
+ * Returns plain data as text, or `undefined` for `undefined`.
+ *
+ * @param restored - The same data, with a `Date` for each timestamp that its schema declares as one.
+ */
+export function writeStoredJson(data: unknown, restored: unknown = data): string | undefined {
+  return data === undefined ? undefined : write(data, restored)
+}
+
+function write(data: unknown, restored: unknown): string {
+  if (typeof data === 'string' && types.isDate(restored))
+    return JSON.stringify(data).replace('T', DECLARED_DATE)
+  if (data === undefined || typeof data === 'bigint') return mark(String(data))
+  if (typeof data === 'number' && !Number.isFinite(data)) return mark(String(data))
+  if (typeof data !== 'object' || data === null) return JSON.stringify(data)
+  if (types.isDate(data))
+    return mark(Number.isNaN(data.getTime()) ? INVALID_DATE : data.toISOString())
+  const writeAt = (key: string | number): string =>
+    write(Reflect.get(data, key), Reflect.get(Object(restored), key))
+  if (Array.isArray(data)) return `[${data.map((_, index) => writeAt(index)).join()}]`
+  const fields = Object.keys(data).map((key) => `${JSON.stringify(key)}:${writeAt(key)}`)
+  return `{${fields.join()}}`
+}
+
+function mark(text: string): string {
+  return `"${text.slice(0, -1)}${escapeCharacter(text.slice(-1))}"`
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u00${character.charCodeAt(0).toString(16)}`
+}
+
+/** False if the text certainly has no mark. */
+export function mayHaveMarks(text: string): boolean {
+  return /\\u00[3-7]/.test(text)
+}
+
+/**
+ * Reverses `writeStoredJson`. If the reader `hasSchema`, a declared date stays a timestamp, which
+ * upcasters expect and which that schema converts.
+ */
+export function readStoredJson(text: string, { hasSchema }: { hasSchema: boolean }): unknown {
+  if (!mayHaveMarks(text)) return JSON.parse(text)
+  return JSON.parse(text, (_key, value: unknown, context?: { readonly source?: string }) => {
+    // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.
+    if (Array.isArray(value)) return Array.from(value)
+    if (typeof value !== 'string') return value
+    assert(context?.source !== undefined, 'JSON.parse passes the source text, as in Node.js 22')
+    if (!mayHaveMarks(context.source)) return value
+    return hasSchema && context.source.includes(DECLARED_DATE) ? value : revive(value)
+  })
+}
+
+/** A string that contains a backslash of its own matches none of these forms. */
+function revive(text: string): unknown {
+  if (text === 'undefined') return undefined
+  if (text === INVALID_DATE) return toDate(NaN)
+  if (/^-?\d+$/.test(text)) return BigInt(text)
+  if (/^(?:NaN|-?Infinity)$/.test(text)) return Number(text)
+  return parseTimestamp(text) ?? text
+}
+
+/** Returns the text as a reader that ignores marks sees it (T2). */
+export function withoutMarks(text: string): string {
+  return mayHaveMarks(text) ? JSON.stringify(JSON.parse(text)) : text
+}

@@ -1,0 +1,65 @@
+/**
+ * The types of the values that jobs and workflows store (`serialization/plain-data.ts`).
+ */
+import type { OutputOf, Schema } from './schema.ts'
+import type { Unchecked } from './unchecked.ts'
+
+/** A job or a workflow cannot store a function, a symbol, a promise, a Map, a Set or a typed array. Use plain data. */
+export interface NotStorable {
+  readonly '~rule': 'NotStorable'
+}
+
+/**
+ * A value without a schema as it arrives in a job or a workflow. Dates and bigints survive. An instance becomes its
+ * `toJSON` result, or its fields without its methods. The compiler takes a getter of a class for a field, but it is not stored.
+ */
+export type Stored<T> = unknown extends T
+  ? T
+  : T extends Scalar
+    ? T
+    : StoredContent<T extends { toJSON(...args: never): infer Json } ? Json : T>
+
+type Scalar = string | number | boolean | bigint | Date | null | void
+
+type Method = (...args: never) => unknown
+
+type Opaque =
+  | Method
+  | symbol
+  | ReadonlyMap<unknown, unknown>
+  | ReadonlySet<unknown>
+  | ArrayBuffer
+  | ArrayBufferView
+  | RegExp
+  | PromiseLike<unknown>
+
+type StoredContent<T> = unknown extends T
+  ? T
+  : T extends Scalar
+    ? T
+    : T extends Opaque
+      ? NotStorable
+      : T extends readonly unknown[]
+        ? StoredItems<T>
+        : { [K in keyof T as StoredKey<K, T[K]>]: Stored<T[K]> }
+
+/** Only a tuple is mapped, because mapping the array of a recursive type would not terminate. */
+type StoredItems<T extends readonly unknown[]> = T[number][] extends T
+  ? T extends unknown[]
+    ? Stored<T[number]>[]
+    : readonly Stored<T[number]>[]
+  : { [K in keyof T]: Stored<T[K]> }
+
+type StoredKey<Key, Field> = unknown extends Field
+  ? Key
+  : [Field] extends [undefined]
+    ? Key
+    : [Field] extends [Method | undefined]
+      ? never
+      : Key
+
+/** What arrives for a value that was stored with the schema `S`. */
+export type StoredOutput<S extends Schema> = S extends Unchecked<infer T> ? Stored<T> : OutputOf<S>
+
+/** Accepts any options. The second branch exists so that the compiler infers `T` from the functions in `Options`. */
+export type InferredFrom<T, Options> = [T] extends [unknown] ? unknown : Options
