@@ -1,7 +1,17 @@
 /**
  * A notice when a call is slow: a delayed job, which the completion of the call cancels.
  */
-import { command, contract, dependency, event, job, service, sql, system } from 'holdfast'
+import {
+  command,
+  contract,
+  dependency,
+  event,
+  job,
+  service,
+  sql,
+  system,
+  unchecked,
+} from 'holdfast'
 import { z } from 'zod'
 
 const Application = z.object({ id: z.string() })
@@ -25,7 +35,7 @@ const notice = job(loans, database, {
 
 const check = job(loans, database, {
   name: 'check',
-  input: Application.extend({ noticeId: z.string() }),
+  input: unchecked<{ id: string; noticeId: string }>(),
   async run({ input, use, signal, complete }) {
     const score = await use(bureau).score(input.id, signal)
     return complete(async ({ tx, jobs }) => {
