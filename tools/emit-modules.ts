@@ -52,7 +52,11 @@ async function emitCommonJs(
   entryPoints: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-  const installed = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies, ...manifest.peerDependenciesMeta })
+  const installed = Object.keys({
+    ...manifest.dependencies,
+    ...manifest.peerDependencies,
+    ...manifest.peerDependenciesMeta,
+  })
   await using build = await rolldown({
     cwd: resolve(folder),
     input: Object.fromEntries(entryPoints.map((name) => [name, `./src/${name}.ts`])),

@@ -8,7 +8,7 @@ import { tarballOf } from '../../packages/create-holdfast/src/manifest.ts'
 import manifest from '../../packages/holdfast/package.json' with { type: 'json' }
 import { startCollector } from '../support/collector.ts'
 import { startManagedPostgres } from '../support/managed-postgres.ts'
-import { emptyProject, type Project, ROOT } from './project.ts'
+import { emptyProject, type Project, ROOT, scaffold } from './project.ts'
 
 const RUNTIME = `'${join(ROOT, tarballOf('holdfast'))}'`
 const DEV = `'${join(ROOT, tarballOf('holdfast-dev'))}'`
@@ -94,6 +94,12 @@ export async function checkInstallOrders(): Promise<void> {
       await project.run('rm -r node_modules')
     }
   }
+
+  // A new project has the exporters of the newest SDK.
+  const template = await scaffold('sql')
+  await install(template, '@opentelemetry/sdk-trace-node@2')
+  assertOneApi(template)
+  assert.match(await runJob(template, variables, NODE_PROVIDER), /^span job greet$/m)
 }
 
 /** Runs the command that the error for a missing exporter gives, beside each generation of the SDK. */

@@ -94,6 +94,8 @@ export function createManifest({ name, db, needsNode }: ProjectOptions): object 
       ...(needsNode && fromRegistry('node')),
       ...fromRegistry('typescript'),
     },
+    // An older OpenTelemetry SDK asks for an older API, and npm would refuse to add it. It works with this one.
+    overrides: { '@opentelemetry/api': '$@opentelemetry/api' },
     engines: { node: '>=24' },
     // The `node` package downloads its binary in an install script. The others work without theirs.
     allowScripts: {

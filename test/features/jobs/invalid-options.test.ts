@@ -54,6 +54,7 @@ for (const [entry, message] of [
   [{ delay: '500' }, /delay/],
   [{ delay: '400000d' }, /delay/],
   [{ delay: NaN }, /delay/],
+  [{ delay: Date.now() + 500 }, /looks like a timestamp/],
   [{ runAt: 1 }, /runAt/],
 ] as const)
   test(`a batch with ${JSON.stringify(entry)} is rejected`, async () => {

@@ -21,12 +21,17 @@ const DELAY_MS_MAX = 1_000 * 366 * 86_400_000
 /** The end of the year 9999, which is the last that RFC 3339 can express. */
 const TIME_MS_MAX = 253_402_300_799_999
 
+/** As a delay this is 31 years, and as a timestamp the year 2001. A larger number almost certainly comes from `Date.now()`. */
+const TIMESTAMP_MS_MIN = 1e12
+
 /** Checks a delay. @throws the result of `toError` if it is invalid. */
 export function toDueTime(delay: Delay, toError: (detail: string) => Error): DueTime {
   if (types.isDate(delay)) {
     if (delay.getTime() <= TIME_MS_MAX) return { atMs: Math.max(delay.getTime(), 0) }
     throw toError('a delay must end at a valid date before the year 10000')
   }
+  if (typeof delay === 'number' && delay >= TIMESTAMP_MS_MIN)
+    throw toError(`a delay of ${delay} milliseconds looks like a timestamp. Pass a Date instead`)
   const ms = typeof delay === 'number' ? delay : parseMs(delay)
   if (ms <= DELAY_MS_MAX) return { inMs: Math.max(ms, 0) }
   throw toError(
