@@ -1,7 +1,7 @@
 /**
  * Keeps the stored formats compatible. Each file in `stored-work` has the rows that one minor version
  * of Holdfast wrote for `test/support/in-flight`: those of `orders` with the work half done, and those
- * of `ledger` after it. Never edit one. `RECORD_VERSION=0.2` records the file of a new version.
+ * of `ledger` after it. Never edit one. `RECORD_VERSION=0.3` records the file of a new version.
  */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
