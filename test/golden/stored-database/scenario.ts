@@ -6,7 +6,7 @@ import { serve, startWorker } from 'holdfast/node'
 import { runCli } from '../../support/command-line.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { LOOKALIKES, payload, send, stage } from './effects.ts'
-import shop from './services/system.ts'
+import { shop } from './services/system.ts'
 import { approval, booking, digest, encode, mail, onboarding, trial } from './worker/jobs.ts'
 
 const WAIT_MS_MAX = 60_000

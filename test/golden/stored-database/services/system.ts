@@ -72,7 +72,7 @@ const checkout = workflow(orders, database, {
   onCompensated: ({ tx }) => write(tx, 'checkout: compensated'),
 })
 
-const shop: System = system('shop', {
+export const shop: System = system('shop', {
   services: [
     service(orders, database, {
       uses: [toLedger],
@@ -126,5 +126,3 @@ function book(received: { tx: HandlerExecutor; id: string; event: { id: string }
   failIfRecording()
   write(received.tx, `event ${received.event.id}: booked`, received.id, received.event)
 }
-
-export default shop
