@@ -76,8 +76,8 @@ test('after a restore without a superuser, a paused workflow continues and repea
 })
 
 test('work continues after pg_upgrade', async () => {
-  // With both versions installed, this upgrades from 15 to 18.
-  const oldest = requireServer('postgresql-15', ...postgresServers())
+  // With both versions installed, this upgrades from 14 to 18.
+  const oldest = requireServer('postgresql-14', ...postgresServers())
   await using old = await createServers(oldest)
   await using upgraded = await createServers()
   await old.shell(

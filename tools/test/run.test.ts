@@ -244,8 +244,8 @@ test('a push omits only runs on the older PostgreSQL, and keeps its conformance 
   const push = new Set(jobsOf('push').map(({ label }) => label))
   const omitted = jobsOf('full').filter(({ label }) => !push.has(label))
 
-  assert.ok(omitted.every(({ env }) => env['TEST_POSTGRES_VERSION'] === '15'))
-  assert.ok(push.has('test/conformance/inbox.test.ts (postgresql-15)'))
+  assert.ok(omitted.every(({ env }) => env['TEST_POSTGRES_VERSION'] === '14'))
+  assert.ok(push.has('test/conformance/inbox.test.ts (postgresql-14)'))
 })
 
 test('no test of a failure mode, a regression or a broker is left to `--full`', () => {

@@ -8,7 +8,7 @@ import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
 
 /** The major versions that the integration suite covers, newest first. */
-export const POSTGRES_VERSIONS = ['18', '15'] as const
+export const POSTGRES_VERSIONS = ['18', '14'] as const
 
 /** A server or a test tool, by the name of its package. */
 export type Server =

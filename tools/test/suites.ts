@@ -132,6 +132,7 @@ function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   }
   // Tests of a broker or the browser are slow and are not about the database, so one PostgreSQL version is enough for them.
   const direct = postgresServers()
+    .filter((server) => server !== 'postgresql-14' || !NEEDS_15.test(file))
     .slice(0, others.length > 0 || ONE_VERSION.test(file) ? 1 : undefined)
     .map((server) => ({
       file,
@@ -162,9 +163,13 @@ const ONE_VERSION = new RegExp(
   ].join('|'),
 )
 
+/** The files that move shards with logical replication, or create views with `security_invoker`. */
+const NEEDS_15 =
+  /moves\/(counters|dry-run|existing-service|jobs|logical|pending-work|schema-changes|streams)|deletion-to-cdc|auth\/tenant-leaks/
+
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
 const EVERY_VERSION =
-  /^test\/conformance\/(compensation|database|inbox|lease|migrate|round)|planner|events\/cost/
+  /^test\/conformance\/(compensation|database|inbox|lease|migrate|round)|events\/cost/
 
 /** The files that also run through PgBouncer, and with a restricted role in a shared database. */
 const DATABASE_CONFORMANCE =

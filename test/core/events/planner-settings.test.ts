@@ -28,6 +28,7 @@ import {
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'
+import { flushStatistics } from '../../support/statistics.ts'
 
 const ROWS = 20_000
 
@@ -251,7 +252,7 @@ async function watermarkAboveAll(database: Database): Promise<WatermarkLookup> {
 
 /** Returns the number of rows that the single connection has read in Holdfast's tables. */
 async function rowsRead(database: Database): Promise<number> {
-  await database.query('select pg_stat_force_next_flush()')
+  await flushStatistics(database)
   const { rows } = await database.query<{ n: number }>(
     `select sum(seq_tup_read + idx_tup_fetch)::int as n from pg_stat_user_tables where schemaname = 'hf'`,
   )
@@ -260,7 +261,7 @@ async function rowsRead(database: Database): Promise<number> {
 
 /** Returns the number of TOAST blocks that the single connection has read. */
 async function blocksRead(database: Database): Promise<number> {
-  await database.query('select pg_stat_force_next_flush()')
+  await flushStatistics(database)
   const { rows } = await database.query<{ n: number }>(
     `select (toast_blks_hit + toast_blks_read)::int as n from pg_statio_user_tables
      where schemaname = 'hf' and relname = 'outbox'`,

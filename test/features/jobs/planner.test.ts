@@ -22,6 +22,7 @@ import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.t
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
+import { flushStatistics } from '../../support/statistics.ts'
 import { database, defaults, entries, media } from './rig.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })
@@ -49,7 +50,7 @@ for (const isAnalyzed of [false, true]) {
     }
     const excessive: string[] = []
     const countReads = async (): Promise<number> => {
-      await db.query('select pg_stat_force_next_flush()')
+      await flushStatistics(db)
       return (await db.query<{ n: number }>(READS)).rows[0]?.n ?? 0
     }
     const measure = async <T>(name: string, work: () => Promise<T>): Promise<T> => {
@@ -130,7 +131,7 @@ test('a measurement finds a stuck job without reading the delayed ones', async (
 
   const [counts] = await measureQueues(db, 'job', [encode], LONG.timeoutMs)
 
-  await db.query('select pg_stat_force_next_flush()')
+  await flushStatistics(db)
   const reads = (await db.query<{ n: number }>(READS)).rows[0]?.n ?? 0
   assert.equal(counts?.stuck, 1)
   assert.ok(reads >= 1_000 && reads < 1_200, `read ${reads}`)

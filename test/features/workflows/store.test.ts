@@ -24,6 +24,7 @@ import {
 } from '../../../packages/holdfast/src/features/workflows/store.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { flushStatistics } from '../../support/statistics.ts'
 import { declare } from './planner-rig.ts'
 import { Gate } from './rig.ts'
 
@@ -72,7 +73,7 @@ async function insert(database: Database, count = 4) {
 
 /** Returns the number of rows and index entries that the single connection has read. */
 async function countReads(database: Database): Promise<number> {
-  await database.query('select pg_stat_force_next_flush()')
+  await flushStatistics(database)
   const { rows } = await database.query<{ n: number }>(
     `select (seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
      from pg_stat_user_tables as t where relid = 'hf.job'::regclass`,

@@ -70,8 +70,8 @@ async function waitUntilClockPasses(token: bigint): Promise<void> {
 }
 
 test('after a dump is restored into another cluster, no event is repeated or dropped', async () => {
-  // With both versions installed, this is also an upgrade from 15 to 18.
-  await using servers = await createServers(findServer('postgresql-15'))
+  // With both versions installed, this is also an upgrade from 14 to 18.
+  await using servers = await createServers(findServer('postgresql-14'))
   await servers.initialize('old', 'trust')
   const [original, restored, ledger] = [
     await servers.start('old'),

@@ -29,6 +29,7 @@ import {
   orders,
   until,
 } from '../../../support/event-world.ts'
+import { flushStatistics } from '../../../support/statistics.ts'
 
 const url = await freshPostgresUrl()
 // One connection, because a backend keeps its read statistics private until it flushes them.
@@ -73,7 +74,7 @@ async function fetchIds(): Promise<string[]> {
 
 /** Returns the index entries and the rows of the outbox that have been read. */
 async function countRead(): Promise<number> {
-  await database.query('select pg_stat_force_next_flush()')
+  await flushStatistics(database)
   const { rows } = await database.query<{ n: number }>(
     `select ((select sum(idx_tup_read) from pg_stat_user_indexes where relname = 'outbox') + seq_tup_read)::int as n
      from pg_stat_user_tables where relname = 'outbox'`,

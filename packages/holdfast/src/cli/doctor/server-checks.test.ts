@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { judgeVersion } from './server-checks.ts'
 
 test('an old PostgreSQL version fails, and an untested one is unknown', () => {
-  const statuses = [14, 15, 18, 19].map((major) => judgeVersion(major).status)
+  const statuses = [13, 14, 18, 19].map((major) => judgeVersion(major).status)
 
   assert.deepEqual(statuses, ['fail', 'pass', 'pass', 'unknown'])
 })

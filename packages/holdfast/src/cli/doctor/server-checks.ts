@@ -16,7 +16,7 @@ import { formatDuration } from '../format.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'
 
-const TESTED_VERSIONS = { min: 15, max: 18 }
+const TESTED_VERSIONS = { min: 14, max: 18 }
 
 /** Tokens, certificates and the times in logs are compared with the clocks of other machines. */
 const SKEW_MS_MAX = 1_000

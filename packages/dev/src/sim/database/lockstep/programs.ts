@@ -14,7 +14,7 @@ const USUAL_FOLDERS = [
   '/Applications/Postgres.app/Contents/Versions/*/bin',
 ]
 
-const VERSION_MIN = 15
+const VERSION_MIN = 14
 
 const OTHER_ENGINE = 'Or simulate with `--database pglite`, which needs no installation.'
 

@@ -190,7 +190,9 @@ interface UniqueIndex {
 
 // The index of a partitioned table stands for those that its partitions inherit.
 const SELECT_UNIQUE_INDEXES = `
-  select relname::text as name, listed as table, indnullsnotdistinct as "nullsAreEqual",
+  select relname::text as name, listed as table,
+    -- PostgreSQL 14 does not have this column.
+    to_jsonb(pg_index) @> '{"indnullsnotdistinct": true}' as "nullsAreEqual",
     coalesce(pg_get_expr(indpred, indrelid), 'true') as predicate,
     (select json_agg(json_build_object('expression', pg_get_indexdef(indexrelid, attnum, false),
         'type', format_type(atttypid, atttypmod)) order by attnum)

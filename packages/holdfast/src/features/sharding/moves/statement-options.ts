@@ -34,20 +34,32 @@ export async function clearSearchPath(tx: Transaction): Promise<void> {
 }
 
 /** True if the role may turn off triggers and foreign key checks for a transaction. */
-export const CAN_SKIP_TRIGGERS_SQL = `has_parameter_privilege('session_replication_role', 'set')`
+export async function canSkipTriggers(tx: Transaction): Promise<boolean> {
+  // PostgreSQL 14 has no privileges on parameters, and rejects a statement that names the function.
+  const { rows } = await tx.query(
+    `select where current_setting('server_version_num')::int < 150000`,
+  )
+  const condition =
+    rows.length > 0
+      ? `current_setting('is_superuser') = 'on'`
+      : `has_parameter_privilege('session_replication_role', 'set')`
+  return (await tx.query(`select where ${condition}`)).rows.length > 0
+}
+
+/** Changes nothing if the role may not set the parameter. */
+const setReplicationRoleSql = (value: 'replica' | 'origin'): string => `do $$ begin
+  set local session_replication_role = ${value};
+exception when insufficient_privilege then null;
+end $$`
 
 /** Turns off triggers and foreign key checks if the role may. Otherwise the preflight relied on neither. */
 export async function skipTriggers(tx: Transaction): Promise<void> {
-  await tx.query(
-    `select set_config('session_replication_role', 'replica', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
-  )
+  await tx.query(setReplicationRoleSql('replica'))
 }
 
 /** Undoes `skipTriggers`. */
 export async function resumeTriggers(tx: Transaction): Promise<void> {
-  await tx.query(
-    `select set_config('session_replication_role', 'origin', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
-  )
+  await tx.query(setReplicationRoleSql('origin'))
 }
 
 /**

@@ -55,6 +55,10 @@ export function findReplicationObstacles(
   { name: to, server: target, tables: subscribed }: ShardCatalog,
 ): readonly string[] {
   return listFailed([
+    [
+      Math.min(source.version, target.version) >= 15,
+      'both shards need PostgreSQL 15 or later, which can replicate a part of a table',
+    ],
     [source.hasLogicalWal, `shard '${from}' needs wal_level = logical`],
     [
       !source.acceptsAnyStandby,
@@ -128,7 +132,7 @@ function findServerProblems(shard: ShardCatalog): readonly string[] {
 }
 
 function grantSkipping(shard: string): string {
-  return `On shard '${shard}', GRANT SET ON PARAMETER session_replication_role to the mover's role`
+  return `On shard '${shard}', GRANT SET ON PARAMETER session_replication_role to the mover's role (on PostgreSQL 14, make it SUPERUSER)`
 }
 
 function findShapeProblems(table: Table, { tables }: ShardCatalog): readonly string[] {
