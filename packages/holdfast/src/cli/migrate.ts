@@ -5,7 +5,7 @@
 import { HoldfastError } from '../base/errors/index.ts'
 import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/index.ts'
 import type { Service, System } from '../model/index.ts'
-import { auditStatement, type Database, migrate } from '../db/index.ts'
+import { auditStatement, type Database, migrate, REINITIALIZED_MESSAGE } from '../db/index.ts'
 import { joinShards } from '../features/sharding/routing/index.ts'
 import { nodeClock, nodeRandom, uuid } from '../base/world/index.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
@@ -61,6 +61,8 @@ export async function migrateAll(folder: string, options: Options): Promise<void
           baseline,
           audit,
           features,
+          onReinitialized: () =>
+            void process.stderr.write(`${service.name}: ${REINITIALIZED_MESSAGE}\n`),
           isSchemaDefault: service.db.schemaName === undefined,
           subject: shard === undefined ? service.name : `${service.name}/${shard}`,
         })

@@ -140,6 +140,7 @@ function parseSkipIds({ skipIds }: Options): number | undefined {
 function describe(status: RestoreStatus): string {
   if (status.state === 'repaired') return `restored, and repaired at ${status.at}`
   if (status.state === 'incomplete') return `partly restored: ${status.reason}`
+  if (status.state === 'emptied') return 'empty, and not initialized yet'
   if (status.state === 'restored') return 'restored or moved, and not repaired yet'
   return 'no restore detected (a physical restore cannot be detected)'
 }

@@ -10,9 +10,10 @@
  *   S2. The name is a valid identifier without quotes.
  */
 import { assert, HoldfastError } from '../base/errors/index.ts'
-import type { Rows } from '../model/index.ts'
+import { type Rows, WORKER } from '../model/index.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
+import { markIfEmptied } from './emptied-schema.ts'
 
 /** The schema that Holdfast's SQL is written with. */
 export const DEFAULT_SCHEMA = 'hf'
@@ -22,6 +23,12 @@ export const USABLE_SCHEMAS_SQL: string = `
   select nspname::text as name from pg_catalog.pg_namespace n
   where nspname ~ '^hf(_[a-z0-9_]+)?$' and has_schema_privilege(n.oid, 'usage') and exists (
     select from pg_catalog.pg_class where relnamespace = n.oid and relname = 'migration')`
+
+/** The setting in which a connection has the value of its URL's `?schema=`. */
+export const URL_SCHEMA_SETTING = 'holdfast.url_schema'
+
+/** Begins the entry of `hf.owner.jobs` that records this value. No migration can add a column to that table. */
+export const URL_SCHEMA_ENTRY = '?schema='
 
 const FIRST_ON_PATH = `btrim(split_part(current_setting('search_path'), ',', 1), ' "')`
 
@@ -41,10 +48,20 @@ export const OWNED_SCHEMAS_SQL: string = `
     and relname = 'owner' and has_table_privilege(oid, 'select'))
   order by name limit 1000`
 
+const MAYBE_EMPTIED_SQL = `
+  -- The schemas whose table "restore", which normally has one row, is new or truncated.
+  select relnamespace::regnamespace::text
+  from pg_catalog.pg_class
+  where relname = 'restore'
+    -- Reading the size takes a lock, so the application's tables are ruled out first.
+    and case when relnamespace::regnamespace::text ~ '^hf(_|$)' then pg_relation_size(oid) = 0 end
+    and current_setting('transaction_read_only') = 'off'`
+
 // Lists are read as JSON text, because an application's driver can have its own type parsers.
 const SELECT_SCHEMAS = `
   select ${SERVICE_SCHEMA_SQL} as own, to_json(array(${USABLE_SCHEMAS_SQL}))::text as usable,
-    to_json(array(${OWNED_SCHEMAS_SQL}))::text as owned`
+    to_json(array(${OWNED_SCHEMAS_SQL}))::text as owned,
+    to_json(array(${MAYBE_EMPTIED_SQL}))::text as emptied, ${FIRST_ON_PATH} as path`
 
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
@@ -69,9 +86,12 @@ export interface SchemaOwner {
 interface Schemas {
   /** The one that belongs to the search path, or else the only one. */
   readonly fallback: string
+  /** True if the fallback must not be used without an owner. */
   readonly isMissing: boolean
   /** Empty if the search path leads to the only schema. */
   readonly owners: readonly SchemaOwner[]
+  /** Those that may be emptied, and that this executor has not marked yet. */
+  readonly unmarked: Set<string>
 }
 
 const schemasByExecutor = new WeakMap<Executor, Schemas>()
@@ -86,8 +106,14 @@ export function inFrameworkSchema(executor: Executor, wanted?: WantedTables): Ex
     query<Row>(text: string, params?: readonly unknown[]) {
       const schema = executor['~schema']
       if (schema !== undefined) return executor.query<Row>(qualify(text, schema), params)
-      const run = async (schemas: Schemas): Promise<Rows<Row>> =>
-        executor.query(qualify(text, chooseSchema(schemas, wanted)), params)
+      const run = async (schemas: Schemas): Promise<Rows<Row>> => {
+        const chosen = chooseSchema(schemas, wanted)
+        if (schemas.unmarked.delete(chosen))
+          await markIfEmptied({
+            query: (sql, values) => executor.query(qualify(sql, chosen), values),
+          })
+        return executor.query(qualify(text, chosen), params)
+      }
       const known = schemasByExecutor.get(executor)
       return known === undefined ? findSchemas(executor).then(run) : run(known)
     },
@@ -96,16 +122,39 @@ export function inFrameworkSchema(executor: Executor, wanted?: WantedTables): Ex
 
 async function findSchemas(executor: Executor): Promise<Schemas> {
   const { rows } = await executor.query<Record<string, string>>(SELECT_SCHEMAS, [])
-  const { own = DEFAULT_SCHEMA, usable = `["${own}"]`, owned = '[]' } = rows[0] ?? {}
+  const {
+    own = DEFAULT_SCHEMA,
+    usable = `["${own}"]`,
+    owned = '[]',
+    emptied = '[]',
+    path = 'public',
+  } = rows[0] ?? {}
   const [first, ...others]: string[] = JSON.parse(usable)
+  const owners =
+    first === own && others.length === 0 ? [] : await readOwners(executor, JSON.parse(owned))
+  const unmarked = new Set<string>(JSON.parse(emptied))
+  // Emptied schemas have no owners, so nothing says which of several is the right one.
+  const isUndecided = others.length > 0 && unmarked.size > 0 && own === DEFAULT_SCHEMA
   const found = {
     fallback: others.length === 0 ? (first ?? own) : own,
-    isMissing: first === undefined,
-    owners:
-      first === own && others.length === 0 ? [] : await readOwners(executor, JSON.parse(owned)),
+    isMissing: first === undefined || isUndecided || owners.length > 0,
+    owners: owners.filter((each) => !isForOtherPath(each, path)),
+    unmarked,
   }
   schemasByExecutor.set(executor, found)
   return found
+}
+
+/** Returns the `?schema=` that an owner has recorded, with that prefix. */
+export function urlEntryOf({ jobs }: Pick<SchemaOwner, 'jobs'>): string | undefined {
+  return jobs.find((each) => each.startsWith(URL_SCHEMA_ENTRY))
+}
+
+/** True if the tables were created for one `?schema=`, and the application's search path begins with another. */
+function isForOtherPath(owner: SchemaOwner, path: string): boolean {
+  if (owner.schema === DEFAULT_SCHEMA || ['', '$user', 'public'].includes(path)) return false
+  const recorded = urlEntryOf(owner)
+  return recorded !== undefined && recorded !== URL_SCHEMA_ENTRY + path
 }
 
 /** Returns the owners of some of the `OWNED_SCHEMAS_SQL`. */
@@ -133,7 +182,10 @@ function chooseSchema({ fallback, isMissing, owners }: Schemas, wanted?: WantedT
   if (only !== undefined && second === undefined) return only.schema
   const owner = owners.find(({ schema }) => schema === fallback)
   // A job can be enqueued before the release that lists it has started, but only where the worker will look.
-  const isWorkers = service === undefined && fallback === DEFAULT_SCHEMA && owner !== undefined
+  const isWorkers =
+    service === undefined &&
+    owner !== undefined &&
+    (fallback === DEFAULT_SCHEMA || owner.service === WORKER)
   if (
     owners.length === 0
       ? !isMissing || job === ''

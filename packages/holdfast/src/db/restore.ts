@@ -22,6 +22,7 @@ import { HoldfastError } from '../base/errors/index.ts'
 import { isOwnedSql } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
 import type { Database, Transaction } from './database.ts'
+import { INSERT_RESTORE_ROW, inspectUnrecorded, markIfTruncated } from './emptied-schema.ts'
 import { IS_SERVER_CHECKED } from './tables/recovery.ts'
 
 /** Says whether a database is a restored copy. A physical restore looks like a failover. */
@@ -32,6 +33,8 @@ export type RestoreStatus =
   | { readonly state: 'restored' }
   /** `at` is the time of the most recent repair, in ISO 8601. */
   | { readonly state: 'repaired'; readonly at: string }
+  /** The next start of the service reinitializes the schema (`emptied-schema.ts`). */
+  | { readonly state: 'emptied' }
   /** The service refuses to start. */
   | { readonly state: 'incomplete'; readonly reason: string }
 
@@ -55,6 +58,8 @@ const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
 /** Returns the status without writing anything, even to an empty database. */
 export async function restoreStatus(database: Database): Promise<RestoreStatus> {
   return database.transaction({ ...TIMEOUTS, readOnly: true }, async (tx) => {
+    const found = database.isServer === true ? await inspectUnrecorded(tx) : undefined
+    if (found !== undefined) return found.state === 'emptied' ? { state: 'emptied' } : found
     const { rows } = await tx.query(`select where to_regclass('hf.restore') is not null`)
     return rows.length === 0 ? { state: 'original' } : readStatus(tx)
   })
@@ -70,7 +75,9 @@ export async function recoverFromRestore(
   timeoutMs: number = TIMEOUTS.timeoutMs,
 ): Promise<void> {
   await database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
-    await tx.query(LOCK)
+    // A handler must be able to emit right after a truncation, before `RestoreCheck` has noticed it.
+    if ((await tx.query(LOCK)).rows.length === 0 && (await markIfTruncated(tx)))
+      await tx.query(INSERT_RESTORE_ROW)
     const status = await readStatus(tx)
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
     if (status.state === 'restored') return repair(tx)
@@ -110,7 +117,11 @@ export function incompleteRestoreError(reason: string): HoldfastError {
 
 async function readStatus(tx: Transaction): Promise<RestoreStatus> {
   const [row] = (await tx.query<{ isRestored: boolean; at: string | null }>(SELECT_STATE)).rows
-  if (row === undefined) return { state: 'incomplete', reason: "Holdfast's tables have no rows" }
+  if (row === undefined)
+    return {
+      state: 'incomplete',
+      reason: 'hf.restore is empty, but other tables of Holdfast have rows',
+    }
   if (!row.isRestored)
     return row.at === null ? { state: 'original' } : { state: 'repaired', at: row.at }
   const missing = (await tx.query<{ name: string }>(SELECT_MISSING)).rows.map(({ name }) => name)

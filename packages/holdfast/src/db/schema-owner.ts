@@ -9,9 +9,11 @@
  *   O2. Once the owner and its jobs are recorded, the check writes nothing.
  *   O3. A worker has no migrations and no keys, so it shares the tables with the service that it grows into.
  *       That service cannot leave the worker's jobs behind in another schema.
+ *   O4. URLs with different values of `?schema=` belong to different applications, and never share the tables.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import type { Database, Transaction } from './database.ts'
+import { inspectUnrecorded } from './emptied-schema.ts'
 import { WORKER } from '../model/index.ts'
 import {
   DEFAULT_SCHEMA,
@@ -19,6 +21,10 @@ import {
   OWNED_SCHEMAS_SQL,
   qualify,
   readOwners,
+  SERVICE_SCHEMA_SQL,
+  URL_SCHEMA_ENTRY,
+  URL_SCHEMA_SETTING,
+  urlEntryOf,
 } from './framework-schema.ts'
 
 interface SchemaState {
@@ -29,6 +35,10 @@ interface SchemaState {
   readonly canUse: boolean
   readonly canCreate: boolean
   readonly hasOwner: boolean
+  /** The URL's `?schema=`, with that prefix. */
+  readonly urlEntry: string | null
+  /** The schema of Holdfast's tables that the search path stands for. */
+  readonly pathSchema: string
 }
 
 interface Owner {
@@ -77,14 +87,30 @@ export async function claimSchema(
     } catch (error) {
       // If the search path is the cause, the fixes of these errors would do harm.
       if (isHoldfastError(error, 'HF_DB_SHARED') || isHoldfastError(error, 'HF_CONFIG_INVALID'))
-        await assertNotElsewhere(tx, service)
+        await assertNotElsewhere(tx, service, state)
       throw error
     }
-    if (owner?.service !== service) await assertNotElsewhere(tx, service, isNewCopy(tx, state))
-    const added = jobs.map(({ name }) => name).filter((name) => !owner?.jobs.includes(name))
-    if (tx.schema !== DEFAULT_SCHEMA && added.length > 0) await assertNotWorkers(tx, service, added)
+    if (owner?.service !== service)
+      await assertNotElsewhere(tx, service, state, isNewCopy(tx, state))
+    const added = jobs
+      .map(({ name }) => name)
+      .concat(state.urlEntry ?? [])
+      .filter((name) => !owner?.jobs.includes(name))
+    if (
+      tx.schema !== DEFAULT_SCHEMA &&
+      (service !== WORKER || state.urlEntry === null) &&
+      added.length > 0
+    )
+      await assertNotWorkers(tx, service, added)
     // Another role runs the migrations, and will record the owner.
     if (dryRun || !(state.canCreate || state.hasOwner)) return
+    // The owner's row may still arrive, and this one would make its restore fail.
+    if (
+      state.hasOwner &&
+      owner === undefined &&
+      (await inspectUnrecorded(tx))?.state === 'incomplete'
+    )
+      return
     if (state.lacksServiceSchema) await tx.script(`create schema "${state.serviceSchema}"`)
     if (!state.exists) await tx.script(`create schema ${tx.schema}`)
     if (!state.hasOwner) await assertOnOwnSchema(tx, service, state)
@@ -111,7 +137,7 @@ export async function verifySearchPath(database: Database, service: string): Pro
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
-    await assertNotElsewhere(tx, service, isNewCopy(tx, state))
+    await assertNotElsewhere(tx, service, state, isNewCopy(tx, state))
   })
 }
 
@@ -152,6 +178,7 @@ async function verifyOwner(
 ): Promise<Owner | undefined> {
   const [owner] = (await tx.query<Owner>(SELECT_OWNER)).rows
   if (owner === undefined) return undefined
+  assertSameUrlSchema(tx.schema, owner, state)
   if (owner.service !== service && owner.service !== WORKER && service !== WORKER) {
     throw new HoldfastError('HF_DB_SHARED', {
       detail: `the services '${owner.service}' and '${service}' share a database and the schema ${tx.schema}`,
@@ -163,6 +190,35 @@ async function verifyOwner(
     detail: `the schema ${tx.schema} belongs to a copy of service '${service}' whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
     fix: `${SHARING_FIX} If the tables were moved, run: update ${tx.schema}.owner set service_schema = '${state.serviceSchema}'`,
   })
+}
+
+/** O4. */
+function assertSameUrlSchema(
+  schema: string,
+  owner: Owner,
+  { urlEntry, pathSchema, role }: SchemaState,
+): void {
+  const recorded = urlEntryOf(owner)
+  if (urlEntry === null || recorded === undefined || recorded === urlEntry) return
+  const separate =
+    pathSchema === schema
+      ? 'give it its own database'
+      : `run: create schema ${pathSchema} authorization ${role}`
+  throw new HoldfastError('HF_DB_SHARED', {
+    detail: `the schema ${schema} has the work of a database URL with ${recorded}, but this URL has ${urlEntry}`,
+    fix: `If this is another application or environment, ${separate}. If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
+  })
+}
+
+/** O4. If the other owner has no `?schema=`, an operator separates the two by creating Holdfast's schema for this one. */
+function isOtherApplication(
+  schema: string,
+  other: Owner,
+  { urlEntry, exists }: SchemaState,
+): boolean {
+  if (urlEntry === null) return false
+  const recorded = urlEntryOf(other)
+  return recorded === undefined ? exists && schema !== DEFAULT_SCHEMA : recorded !== urlEntry
 }
 
 /** O3. */
@@ -190,6 +246,7 @@ async function assertNotWorkers(
 async function assertNotElsewhere(
   tx: Transaction,
   service: string,
+  state: SchemaState | undefined,
   mayBeCopy = false,
 ): Promise<void> {
   const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
@@ -200,6 +257,7 @@ async function assertNotElsewhere(
     const [owner] = (await tx.query<Owner>(text)).rows
     if (owner?.service !== service) continue
     if (name === tx.schema) return
+    if (state !== undefined && isOtherApplication(tx.schema, owner, state)) continue
     if (!mayBeCopy || owner.isOnPath) found ??= { name, schema: owner.schema ?? 'public' }
   }
   if (found === undefined) return
@@ -207,7 +265,7 @@ async function assertNotElsewhere(
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
-    fix: `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).`,
+    fix: `If other processes have \`?schema=${found.schema}\` in their URL, add it to this one. With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).`,
   })
 }
 
@@ -221,7 +279,9 @@ const SELECT_STATE = `
     n.oid is not null as exists, coalesce(has_schema_privilege(n.oid, 'usage'), false) as "canUse",
     coalesce(has_schema_privilege(n.oid, 'create'),
       has_database_privilege(current_database(), 'create')) as "canCreate",
-    exists (select from pg_class where relnamespace = n.oid and relname = 'owner') as "hasOwner"
+    exists (select from pg_class where relnamespace = n.oid and relname = 'owner') as "hasOwner",
+    '${URL_SCHEMA_ENTRY}' || nullif(current_setting('${URL_SCHEMA_SETTING}', true), '') as "urlEntry",
+    ${SERVICE_SCHEMA_SQL} as "pathSchema"
   from (select) as one left join pg_namespace n on nspname = $1`
 
 const SELECT_OWNER = `
@@ -237,4 +297,4 @@ const OWNER_TABLE = `
 create table hf.owner (service text primary key, service_schema text, jobs text[] not null default '{}');
 comment on table  hf.owner                is 'The one service that may use the tables in this schema';
 comment on column hf.owner.service_schema is 'The schema of the service''s own tables';
-comment on column hf.owner.jobs           is 'The names of the jobs that its releases have declared'`
+comment on column hf.owner.jobs           is 'The names of the jobs that its releases have declared, and the ?schema= of its URL'`

@@ -159,7 +159,7 @@ test('T2: after a move that did not copy the sequence, events keep their order',
   assert.deepEqual(await emitAndDeliver(moved, ledger, 3), [1, 2, 3])
 })
 
-for (const flags of [['--schema-only'], ['--section=pre-data', '--section=data']]) {
+for (const flags of [['--section=pre-data'], ['--section=pre-data', '--section=data']]) {
   test(`T1: a service refuses a database that was restored with ${flags.join(' ')}`, async () => {
     const [original, partial] = [await freshPostgresUrl(), await freshPostgresUrl()]
     await leaveBacklog(original, original)

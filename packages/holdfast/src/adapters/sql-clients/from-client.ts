@@ -65,7 +65,7 @@ export interface PrismaLike {
  * Matches statements that return rows. For other statements, Prisma reports only the affected row
  * count.
  */
-const RETURNS_ROWS = /^\s*(?:select|values|table|show)\b|\breturning\b/i
+const RETURNS_ROWS = /^(?:\s|--.*\n)*(?:select|values|table|show)\b|\breturning\b/i
 
 /** Adapts a Prisma interactive transaction to an executor. */
 export function fromPrisma(transaction: PrismaLike): SqlExecutor {

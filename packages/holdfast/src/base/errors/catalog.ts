@@ -300,7 +300,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 503,
     title: 'the database is only partly restored',
-    fix: 'Wait until the restore has finished. If it failed, restore the whole database again into an empty one, with `pg_restore --single-transaction`.',
+    fix: 'Wait until the restore has finished. If it failed, restore the whole database again into an empty one, with `pg_restore --single-transaction`. To empty a test database, truncate all tables in the schema of Holdfast together.',
   },
   HF_LEASE_LOST: {
     effect: 'none',

@@ -85,6 +85,8 @@ export async function checkRestore(database: Database): Promise<Verdict> {
   const status = await restoreStatus(database)
   if (status.state === 'incomplete')
     return fail(`the restore is incomplete: ${status.reason}`, 'Finish or repeat the restore.')
+  if (status.state === 'emptied')
+    return pass('the tables are empty; the next start initializes them')
   if (status.state === 'repaired') return pass(`restored, and repaired at ${status.at}`)
   return pass(
     status.state === 'restored' ? 'restored; the next start repairs it' : 'no restore was detected',

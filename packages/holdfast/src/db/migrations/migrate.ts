@@ -24,6 +24,9 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { findNonAtomicWrites } from '../atomic-commit.ts'
 import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
+import { inspectUnrecorded, reinitialize } from '../emptied-schema.ts'
+import { incompleteRestoreError } from '../restore.ts'
+import { updateManifest } from './schema-manifest.ts'
 import { qualify } from '../framework-schema.ts'
 import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
@@ -93,6 +96,8 @@ export interface MigrateOptions {
   readonly subject?: string
   /** True if nobody has chosen the service's schema, so that its tables must not hide others. */
   readonly isSchemaDefault?: boolean
+  /** Called if the schema was emptied, and this call has reinitialized it. */
+  readonly onReinitialized?: () => void
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
@@ -117,6 +122,7 @@ const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists,
  * @throws HF_MIGRATION_CHANGED if the contents of an applied file have changed.
  * @throws HF_MIGRATION_INCOMPATIBLE if Holdfast's tables are too old or too new for this version.
  * @throws HF_MIGRATION_FAILED with the file, line and SQLSTATE. Earlier migrations stay applied.
+ * @throws HF_DB_RESTORE_INCOMPLETE if the records are missing, and the schema is not merely emptied.
  * @throws HF_CONFIG_INVALID if a foreign table or a Citus table is writable after the last file.
  */
 export async function migrate(
@@ -130,6 +136,8 @@ export async function migrate(
   const steps = new StepRunner(database, withLock)
   const available = sortMigrations(migrations)
   const existing = filesUpTo(available, baseline)
+  if (await reinitializeIfEmptied(database, timeoutMs).catch(explainMissingPrivilege))
+    options.onReinitialized?.()
   const framework = await new FrameworkUpgrade(database, withLock, timeoutMs).run(features)
   if (database.prepareCluster !== undefined) await database.prepareCluster(withLock, available)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
@@ -166,6 +174,24 @@ export async function migrate(
   }
 }
 
+/**
+ * Returns true if the schema was emptied (`emptied-schema.ts`), and this call has reinitialized it.
+ *
+ * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
+ */
+export async function reinitializeIfEmptied(
+  database: Database,
+  timeoutMs: number = TIMEOUT_MS_DEFAULT,
+): Promise<boolean> {
+  if (database.isServer !== true) return false
+  return database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
+    await tx.query(LOCK)
+    const found = await reinitialize(tx)
+    if (found?.state === 'incomplete') throw incompleteRestoreError(found.reason)
+    return found !== undefined
+  })
+}
+
 function toSteps(scope: MigrationScope, files: readonly string[]): MigrationStep[] {
   return files.map((fileName) => ({ scope, fileName }))
 }
@@ -199,7 +225,11 @@ export async function migrationStatus(
 ): Promise<MigrationStatus> {
   const available = sortMigrations(migrations)
   return database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
-    const all = await readAppliedIfAny(tx)
+    const found = database.isServer === true ? await inspectUnrecorded(tx) : undefined
+    const all =
+      found?.state === 'emptied'
+        ? Map.groupBy(found.migrations, ({ scope }) => scope)
+        : await readAppliedIfAny(tx)
     const framework = compareFramework(all, features)
     const records = all.get('service') ?? []
     const { pending, newer } = compareHistory(records, available)
@@ -236,7 +266,9 @@ async function withMigrationLock<T>(
       const createTable = qualify(MIGRATION_TABLE, tx.schema)
       await tx.script(`set local client_min_messages = warning; ${createSchema}${createTable}`)
     }
-    return work(tx)
+    const result = await work(tx)
+    if (database.isServer === true) await updateManifest(tx)
+    return result
   })
 }
 

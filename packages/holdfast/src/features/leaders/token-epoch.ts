@@ -18,7 +18,7 @@
  *   R3. A restart or a failover raises the base in the same way, but revokes no lease.
  */
 import type { Database } from '../../db/index.ts'
-import { assert } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/index.ts'
 
 /** What the database knows about one leader's lease. */
 export interface LeaseState {
@@ -76,8 +76,11 @@ export class TokenEpoch {
 
   async #read(name: string): Promise<StateRow> {
     const options = { timeoutMs: this.#timeoutMs }
-    const [row] = (await this.#database.query<StateRow>(READ_STATE, [name], options)).rows
-    assert(row !== undefined, 'hf.token_epoch has a row')
+    const read = async (): Promise<StateRow | undefined> =>
+      (await this.#database.query<StateRow>(READ_STATE, [name], options)).rows[0]
+    const row = (await read()) ?? (await this.#database.query(INSERT_EPOCH, [], options).then(read))
+    if (row === undefined)
+      throw new HoldfastError('HF_DB_RESTORE_INCOMPLETE', { detail: 'hf.token_epoch is empty' })
     return row
   }
 }
@@ -88,6 +91,14 @@ const READ_STATE = `
     coalesce(token, 0)::text as token,
     case when expires_at >= clock_timestamp() then holder end as holder
   from hf.token_epoch left join hf.lease on name = $1`
+
+const INSERT_EPOCH = `
+  -- An emptied schema has lost the row. The start time makes the next check raise the base (R3).
+  insert into hf.token_epoch (identity, token_base, server_started_at)
+  select identity, 0, '-infinity'
+  from hf.restore
+  where identity = hf.database_identity()
+  on conflict do nothing`
 
 // Of several processes that detect the same restore, only the first finds the old base.
 const RAISE_BASE = `

@@ -1,0 +1,108 @@
+/**
+ * The manifest: a copy of `hf.migration`, with the names of the objects that those migrations have created.
+ *
+ * It is the body of a function, so it is part of every dump of the schema and survives a truncation.
+ * `db/emptied-schema.ts` restores the records from it. A comment would be lost with `pg_dump --no-comments`.
+ */
+import type { Executor } from '../connection.ts'
+import type { Transaction } from '../database.ts'
+import { MIGRATIONS_OF_0_2 } from './manifest-of-0.2.ts'
+import type { MigrationRecord } from './migration-history.ts'
+import { readApplied } from './migration-table.ts'
+
+/** What Holdfast's schema contained after its latest migration. */
+export interface Manifest {
+  readonly migrations: readonly (MigrationRecord & { readonly scope: string })[]
+  readonly objects: readonly string[]
+}
+
+/** A SQL expression for the OID of Holdfast's schema. */
+export const SCHEMA_OID_SQL = `to_regnamespace(split_part('hf.migration', '.', 1))`
+
+const SELECT_OBJECTS = `
+  -- Tables, views, sequences and indexes. The owner's table belongs to no migration.
+  select relname::text as name
+  from pg_class
+  where relnamespace = ${SCHEMA_OID_SQL}
+    and relname <> 'owner'
+    -- Primary keys have their own check, and a dump omits an invalid index.
+    and not exists (select from pg_index where indexrelid = pg_class.oid and (indisprimary or not indisvalid))
+  union
+  select proname || '()'
+  from pg_proc
+  where pronamespace = ${SCHEMA_OID_SQL}
+  union
+  select relname || '.' || tgname
+  from pg_trigger
+  join pg_class on pg_class.oid = tgrelid
+  where relnamespace = ${SCHEMA_OID_SQL}
+    and not tgisinternal
+  order by name`
+
+const SELECT_BODY = `
+  select prosrc as body
+  from pg_proc
+  where oid = to_regproc('hf.manifest')`
+
+const SELECT_OWNER_IF_WRITABLE = `
+  -- The owner of the tables, if this session can act as it.
+  select relowner::regrole::text as owner
+  from pg_class
+  where oid = 'hf.migration'::regclass
+    and pg_has_role(relowner, 'usage')
+    and has_schema_privilege(relowner, relnamespace, 'create')
+    and current_setting('transaction_read_only') = 'off'
+    and not exists (select from pg_proc where oid = to_regproc('hf.manifest') and not pg_has_role(proowner, 'usage'))`
+
+const QUOTE = '$json$'
+
+/** Returns the names of the objects in Holdfast's schema, as a manifest lists them. */
+export async function listObjects(executor: Executor): Promise<readonly string[]> {
+  return (await executor.query<{ name: string }>(SELECT_OBJECTS, [])).rows.map(({ name }) => name)
+}
+
+/** Returns the manifest of a schema that has `objects`. A schema without one was last migrated by version 0.2. */
+export async function readManifest(
+  executor: Executor,
+  objects: readonly string[],
+): Promise<Manifest> {
+  const stored = await readStored(executor)
+  if (stored !== undefined) return stored
+  const applied = MIGRATIONS_OF_0_2.filter(
+    ({ scope, creates }) =>
+      scope === 'hf' || creates.split(/\s+/).some((name) => objects.includes(name)),
+  )
+  return { migrations: applied, objects: applied.flatMap(({ creates }) => creates.split(/\s+/)) }
+}
+
+/** Rewrites the manifest if the records have changed and the role can migrate. `tx` must hold the migration lock. */
+export async function updateManifest(tx: Transaction): Promise<void> {
+  const applied = await readApplied(tx)
+  // A truncation in the meantime must not empty the manifest too.
+  if (!applied.has('hf')) return
+  // A producer's mark can commit after the schema was reinitialized.
+  const migrations = [...applied]
+    .filter(([scope]) => scope !== 'emptied')
+    .flatMap(([scope, records]) =>
+      records.map(({ number, name, checksum }) => ({ scope, number, name, checksum })),
+    )
+  if (JSON.stringify(migrations) === JSON.stringify((await readStored(tx))?.migrations)) return
+  const [writable] = (await tx.query<{ owner: string }>(SELECT_OWNER_IF_WRITABLE)).rows
+  if (writable === undefined) return
+  // Short lines keep the diffs of a committed dump small. Without a dollar sign, no name can end the quotes.
+  const json = JSON.stringify({ migrations, objects: await listObjects(tx) }, null, 1).replaceAll(
+    '$',
+    '\\u0024',
+  )
+  await tx.script(`
+    create or replace function ${tx.schema}.manifest() returns json language sql
+      as $$ select ${QUOTE}${json}${QUOTE}::json $$;
+    alter function ${tx.schema}.manifest() owner to ${writable.owner}`)
+}
+
+/** Reads the function's source, which needs no privilege. */
+async function readStored(executor: Executor): Promise<Manifest | undefined> {
+  const [row] = (await executor.query<{ body: string }>(SELECT_BODY, [])).rows
+  const json = row?.body.split(QUOTE)[1]
+  return json === undefined ? undefined : JSON.parse(json)
+}

@@ -1,0 +1,29 @@
+/** Stands in for an interactive transaction of Prisma, on a `pg` connection. */
+import { fromPrisma, jobsIn } from 'holdfast/node'
+import type { JobWriter } from 'holdfast'
+import { Client, escapeIdentifier } from 'pg'
+
+/** Prisma's own engine sets the search path to the `schema` of its URL, and its driver adapters do not. */
+export async function withPrismaJobs(
+  url: string,
+  work: (jobs: JobWriter) => Promise<unknown>,
+  schema?: string,
+): Promise<void> {
+  const client = new Client({ connectionString: url })
+  await client.connect()
+  try {
+    await client.query('begin')
+    if (schema !== undefined)
+      await client.query(`set local search_path = ${escapeIdentifier(schema)}`)
+    const tx = {
+      $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
+        (await client.query(text, values)).rows,
+      $executeRawUnsafe: async (text: string, ...values: unknown[]) =>
+        (await client.query(text, values)).rowCount ?? 0,
+    }
+    await work(jobsIn(fromPrisma(tx)))
+    await client.query('commit')
+  } finally {
+    await client.end()
+  }
+}
