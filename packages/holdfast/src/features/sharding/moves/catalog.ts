@@ -3,7 +3,7 @@
  */
 import { featureScope, type Transaction } from '../../../db/index.ts'
 import { type BucketTable, IS_SERVICE_RELATION_SQL, MOVED_FEATURES } from '../routing/index.ts'
-import { canSkipTriggers } from './statement-options.ts'
+import { hasGrantToSkipTriggers } from './statement-options.ts'
 
 /** All names are quoted for SQL. */
 export interface Column {
@@ -106,7 +106,13 @@ export function inBuckets({ declared }: Table, buckets: readonly number[]): stri
 
 /** Describes the server. */
 export async function readServer(tx: Transaction): Promise<Server | undefined> {
-  return (await tx.query<Server>(SELECT_SERVER, [await canSkipTriggers(tx)])).rows[0]
+  const [server] = (await tx.query<Server>(SELECT_SERVER)).rows
+  return (
+    server && {
+      ...server,
+      canSkipTriggers: server.canSkipTriggers || (await hasGrantToSkipTriggers(tx)),
+    }
+  )
 }
 
 /** Describes those of the tables that exist, with referenced tables before referencing ones. */
@@ -149,11 +155,10 @@ export function orderByReferences(tables: readonly Table[]): {
   return { ordered, cyclic }
 }
 
-// $1 is the result of `canSkipTriggers`.
 const SELECT_SERVER = `
   select current_setting('server_encoding') as encoding, pg_is_in_recovery() as "isStandby",
     current_setting('default_transaction_read_only')::boolean as "isReadOnly",
-    $1::boolean as "canSkipTriggers",
+    rolsuper as "canSkipTriggers",
     current_setting('wal_level') = 'logical' as "hasLogicalWal",
     current_setting('synchronous_standby_names') like '%*%' as "acceptsAnyStandby",
     (current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots))::int as "freeSlots",

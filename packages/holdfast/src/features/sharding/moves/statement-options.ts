@@ -33,33 +33,31 @@ export async function clearSearchPath(tx: Transaction): Promise<void> {
   await tx.query(`select set_config('search_path', '', true)`)
 }
 
-/** True if the role may turn off triggers and foreign key checks for a transaction. */
-export async function canSkipTriggers(tx: Transaction): Promise<boolean> {
+/** True if a role that is not a superuser may turn off triggers and foreign key checks for a transaction. */
+export async function hasGrantToSkipTriggers(tx: Transaction): Promise<boolean> {
+  const holds = async (condition: string): Promise<boolean> =>
+    (await tx.query(`select where ${condition}`)).rows.length > 0
   // PostgreSQL 14 has no privileges on parameters, and rejects a statement that names the function.
-  const { rows } = await tx.query(
-    `select where current_setting('server_version_num')::int < 150000`,
+  return (
+    (await holds(`current_setting('server_version_num')::int >= 150000`)) &&
+    holds(`has_parameter_privilege('session_replication_role', 'set')`)
   )
-  const condition =
-    rows.length > 0
-      ? `current_setting('is_superuser') = 'on'`
-      : `has_parameter_privilege('session_replication_role', 'set')`
-  return (await tx.query(`select where ${condition}`)).rows.length > 0
 }
 
-/** Changes nothing if the role may not set the parameter. */
-const setReplicationRoleSql = (value: 'replica' | 'origin'): string => `do $$ begin
-  set local session_replication_role = ${value};
-exception when insufficient_privilege then null;
-end $$`
-
-/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight relied on neither. */
-export async function skipTriggers(tx: Transaction): Promise<void> {
-  await tx.query(setReplicationRoleSql('replica'))
+/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight has found that they can stay on. */
+export function skipTriggers(tx: Transaction): Promise<void> {
+  return setReplicationRole(tx, 'replica')
 }
 
 /** Undoes `skipTriggers`. */
-export async function resumeTriggers(tx: Transaction): Promise<void> {
-  await tx.query(setReplicationRoleSql('origin'))
+export function resumeTriggers(tx: Transaction): Promise<void> {
+  return setReplicationRole(tx, 'origin')
+}
+
+async function setReplicationRole(tx: Transaction, value: 'replica' | 'origin'): Promise<void> {
+  const set = `select set_config('session_replication_role', '${value}', true)`
+  const { rows } = await tx.query(`${set} where current_setting('is_superuser') = 'on'`)
+  if (rows.length === 0 && (await hasGrantToSkipTriggers(tx))) await tx.query(set)
 }
 
 /**
