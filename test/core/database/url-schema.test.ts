@@ -51,7 +51,7 @@ describe('producers and the worker agree, and `tx` finds the tables', { concurre
           await enqueue(url, 'adapter')
           await enqueue(url, 'engine', schema)
 
-          await using _worker = await startGreeter(url)
+          await using _ = await startGreeter(url)
 
           await waitForNames(direct, schema, 'adapter engine')
           // The previous version must still start during a rolling deploy.
@@ -67,7 +67,7 @@ describe('producers and the worker agree, and `tx` finds the tables', { concurre
 
 test('two schemas of one database have separate work, also for the commands', async () => {
   const url = await createDatabase('a', 'b')
-  await using _a = await startGreeter(`${url}?schema=a`)
+  await using _ = await startGreeter(`${url}?schema=a`)
   await assert.rejects(enqueue(url, 'early', 'b'), /never started/)
   await using b = await startGreeter(`${url}?schema=b`)
   await assert.rejects(enqueue(url, 'ambiguous'), /several schemas/)
@@ -100,7 +100,7 @@ test("a second schema does not take over the first one's work, and the error's f
     fix: /create schema hf_test/,
   })
   await queryOnce(url, 'create schema hf_test')
-  await using _worker = await startGreeter(`${url}?schema=test`)
+  await using _ = await startGreeter(`${url}?schema=test`)
   await enqueue(url, 'fake', 'test')
 
   await waitForNames(url, 'test', 'fake')

@@ -53,6 +53,13 @@ async function copyOfWorker(): Promise<string> {
 const waitForGreeting = (url: string, name: string) =>
   waitForRow(url, `select from greeted where name = '${name}'`)
 
+/** Returns the statements that hide an object, and that bring it back. */
+const rename = (what: string, name: string, rest = '') =>
+  [
+    `alter ${what}${name} ${rest} rename to other`,
+    `alter ${what}other ${rest} rename to ${name}`,
+  ] as const
+
 async function assertRefused(url: string, detail: RegExp): Promise<void> {
   await assert.rejects(
     startGreeter(url).then((worker) => worker.drain()),
@@ -97,7 +104,7 @@ describe('an emptied schema', { concurrency: 4 }, () => {
       await first.jobs.enqueue(greet, 'grace')
     }
 
-    await using _second = await startGreeter(url)
+    await using _ = await startGreeter(url)
 
     await waitForGreeting(url, 'grace')
   })
@@ -168,11 +175,6 @@ describe('an emptied schema', { concurrency: 4 }, () => {
 
   test('a partial restore or the target of a subscription is refused, and gets no rows', async () => {
     const url = await copyOfWorker()
-    const rename = (what: string, name: string, rest = '') =>
-      [
-        `alter ${what}${name} ${rest} rename to other`,
-        `alter ${what}other ${rest} rename to ${name}`,
-      ] as const
     for (const [detail, damage, repair] of [
       [/hf.job_rate is missing/, ...rename('table hf.', 'job_rate')],
       [/hf.job_unique is missing/, ...rename('index hf.', 'job_unique')],
