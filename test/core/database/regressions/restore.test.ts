@@ -70,8 +70,8 @@ async function waitUntilClockPasses(token: bigint): Promise<void> {
 }
 
 test('after a dump is restored into another cluster, no event is repeated or dropped', async () => {
-  // With both versions installed, this is also an upgrade from 15 to 18.
-  await using servers = await createServers(findServer('postgresql-15'))
+  // With both versions installed, this is also an upgrade from 14 to 18.
+  await using servers = await createServers(findServer('postgresql-14'))
   await servers.initialize('old', 'trust')
   const [original, restored, ledger] = [
     await servers.start('old'),
@@ -159,7 +159,7 @@ test('T2: after a move that did not copy the sequence, events keep their order',
   assert.deepEqual(await emitAndDeliver(moved, ledger, 3), [1, 2, 3])
 })
 
-for (const flags of [['--schema-only'], ['--section=pre-data', '--section=data']]) {
+for (const flags of [['--section=pre-data'], ['--section=pre-data', '--section=data']]) {
   test(`T1: a service refuses a database that was restored with ${flags.join(' ')}`, async () => {
     const [original, partial] = [await freshPostgresUrl(), await freshPostgresUrl()]
     await leaveBacklog(original, original)

@@ -16,7 +16,7 @@ import { formatDuration } from '../format.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'
 
-const TESTED_VERSIONS = { min: 15, max: 18 }
+const TESTED_VERSIONS = { min: 14, max: 18 }
 
 /** Tokens, certificates and the times in logs are compared with the clocks of other machines. */
 const SKEW_MS_MAX = 1_000
@@ -85,6 +85,8 @@ export async function checkRestore(database: Database): Promise<Verdict> {
   const status = await restoreStatus(database)
   if (status.state === 'incomplete')
     return fail(`the restore is incomplete: ${status.reason}`, 'Finish or repeat the restore.')
+  if (status.state === 'emptied')
+    return pass('the tables are empty; the next start initializes them')
   if (status.state === 'repaired') return pass(`restored, and repaired at ${status.at}`)
   return pass(
     status.state === 'restored' ? 'restored; the next start repairs it' : 'no restore was detected',

@@ -33,21 +33,31 @@ export async function clearSearchPath(tx: Transaction): Promise<void> {
   await tx.query(`select set_config('search_path', '', true)`)
 }
 
-/** True if the role may turn off triggers and foreign key checks for a transaction. */
-export const CAN_SKIP_TRIGGERS_SQL = `has_parameter_privilege('session_replication_role', 'set')`
-
-/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight relied on neither. */
-export async function skipTriggers(tx: Transaction): Promise<void> {
-  await tx.query(
-    `select set_config('session_replication_role', 'replica', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
+/** True if a role that is not a superuser may turn off triggers and foreign key checks for a transaction. */
+export async function hasGrantToSkipTriggers(tx: Transaction): Promise<boolean> {
+  const holds = async (condition: string): Promise<boolean> =>
+    (await tx.query(`select where ${condition}`)).rows.length > 0
+  // PostgreSQL 14 has no privileges on parameters, and rejects a statement that names the function.
+  return (
+    (await holds(`current_setting('server_version_num')::int >= 150000`)) &&
+    holds(`has_parameter_privilege('session_replication_role', 'set')`)
   )
 }
 
+/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight has found that they can stay on. */
+export function skipTriggers(tx: Transaction): Promise<void> {
+  return setReplicationRole(tx, 'replica')
+}
+
 /** Undoes `skipTriggers`. */
-export async function resumeTriggers(tx: Transaction): Promise<void> {
-  await tx.query(
-    `select set_config('session_replication_role', 'origin', true) where ${CAN_SKIP_TRIGGERS_SQL}`,
-  )
+export function resumeTriggers(tx: Transaction): Promise<void> {
+  return setReplicationRole(tx, 'origin')
+}
+
+async function setReplicationRole(tx: Transaction, value: 'replica' | 'origin'): Promise<void> {
+  const set = `select set_config('session_replication_role', '${value}', true)`
+  const { rows } = await tx.query(`${set} where current_setting('is_superuser') = 'on'`)
+  if (rows.length === 0 && (await hasGrantToSkipTriggers(tx))) await tx.query(set)
 }
 
 /**
