@@ -27,9 +27,6 @@ import {
 } from '../../model/index.ts'
 import { assertDeferrable } from './deferrable.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('drizzle-orm')
 
 /** Options for a service database whose handlers use Drizzle. `schema`, `casing` and `logger` are Drizzle's own. */
 export interface DrizzleOptions<Schema extends Record<string, unknown>>
@@ -63,26 +60,32 @@ export function drizzleOver<Schema extends Record<string, unknown> = Record<stri
   options: Pick<DrizzleOptions<Schema>, 'schema' | 'casing' | 'logger' | 'isolation'> = {},
 ): DrizzleTransaction<Schema> {
   const { schema, casing, logger = false } = options
-  const pool = new SavepointPool(executor, options)
-  // Drizzle calls only `query` and `connect`.
-  const client = pool as object as NodePgClient
-  const config = { client, logger, ...(schema && { schema }), ...(casing && { casing }) }
+  const savepoints = new Savepoints(executor, options)
+  const build = (run: RunStatement): NodePgDatabase<Schema> => {
+    // Drizzle calls only `query` on a client that is not a pool.
+    const client = { query: toPgQuery(run) } as object as NodePgClient
+    const config = { client, logger, ...(schema && { schema }), ...(casing && { casing }) }
+    return createBuilder<Schema, NodePgClient>(config)
+  }
+  // A second builder tells nested statements from outer ones. A pool would too, but before 0.45
+  // Drizzle recognizes only the pools of its own copy of `pg`.
+  let nested: NodePgDatabase<Schema> | undefined
+  const transaction: NodePgDatabase<Schema>['transaction'] = async (work, config) =>
+    (nested ??= build(savepoints.runNested)).transaction(work, config)
   const defer = (query: DrizzleQuery): void => {
     assertDeferrable(query, 'toSQL', 'tx.defer(tx.delete(carts))')
     const compiled = query.toSQL()
-    pool.noteOuterWrite()
+    savepoints.noteOuterWrite()
     executor.defer(compiled.sql, compiled.params)
   }
-  return Object.assign(createBuilder<Schema, NodePgClient>(config), { defer })
+  return Object.assign(build(savepoints.runOuter), { defer, transaction })
 }
 
 /** The handler's transaction fails with this statement, whatever its code catches. */
 const LOST_WRITE = `do $$ begin raise exception 'a nested transaction was rolled back, which would also undo a write of the outer tx. Inside it, use the transaction that it passes to you, and run nothing beside it'; end $$`
 
 /** Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint (D2, D4). */
-class SavepointPool {
-  /** Drizzle recognizes a pool by this name, which a minifier would change. */
-  static readonly name = 'SavepointPool'
+class Savepoints {
   readonly #executor: HandlerExecutor
   readonly #options: DatabaseOptions
   #open: { hasOuterWrite: boolean } | undefined
@@ -92,20 +95,16 @@ class SavepointPool {
     this.#options = options
   }
 
-  readonly query = toPgQuery((text, params, rowMode) => {
+  readonly runOuter: RunStatement = (text, params, rowMode) => {
     if (!/^\s*select\b/i.test(text)) this.noteOuterWrite()
     return this.#executor.query(text, params, rowMode)
-  })
+  }
 
   noteOuterWrite(): void {
     if (this.#open !== undefined) this.#open.hasOuterWrite = true
   }
 
-  async connect(): Promise<object> {
-    return { query: toPgQuery(this.#runNested), release() {} }
-  }
-
-  readonly #runNested: RunStatement = async (text, params, rowMode) => {
+  readonly runNested: RunStatement = async (text, params, rowMode) => {
     const executor = this.#executor
     const [, command, mode] = /^(begin|commit|rollback)(?: (?!to )(.*))?$/.exec(text) ?? []
     if (command === undefined) return executor.query(text, params, rowMode)
