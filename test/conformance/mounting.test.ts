@@ -438,11 +438,36 @@ describe('HoldfastModule', () => {
   }
 
   test('starts and stops in an application without a server', async () => {
-    const app = await NestFactory.createApplicationContext(createModule([Prices]), nestOptions)
+    const phases: unknown[] = []
+    const root = createModule([Prices], [recorder(phases)])
+    const app = await NestFactory.createApplicationContext(root, nestOptions)
     const { mounted } = app.get(HoldfastService)
     assert.equal(await mounted?.isReady(), true)
     await app.close()
-    assert.equal((await mounted?.inspect())?.[0]?.phase, 'stopped')
+    assert.deepEqual(phases, ['stopped'])
+  })
+
+  test('`return503OnClosing` rejects no request until the system has drained', async () => {
+    const prices = new SlowPrices()
+    const useFactory = () => ({
+      system: createShop(prices),
+      environment,
+      user: () => ({ id: 'ada' }),
+    })
+    const root = {
+      module: class AppModule {},
+      imports: [HoldfastModule.registerAsync({ useFactory })],
+    }
+    const app = await NestFactory.create(root, { ...nestOptions, return503OnClosing: true })
+    const origin = `http://127.0.0.1:${portOf(await app.listen(0, '127.0.0.1'))}`
+    const inFlight = post(`${origin}/orders`, order('slow'))
+    await prices.entered.promise
+
+    const closed = app.close()
+    const { status } = await fetch(`${origin}/missing`).finally(prices.released.resolve)
+    await Promise.all([inFlight, closed])
+
+    assert.equal(status, 404)
   })
 
   const scope = Scope.REQUEST

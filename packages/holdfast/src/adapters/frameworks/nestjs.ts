@@ -20,6 +20,7 @@ import {
   ApplicationConfig,
   HttpAdapterHost,
   ModuleRef,
+  ModulesContainer,
 } from '@nestjs/core'
 import type { Express } from 'express'
 import type { FastifyInstance } from 'fastify'
@@ -31,9 +32,7 @@ import { expressMiddleware } from './express.ts'
 import { fastifyPlugin } from './fastify.ts'
 import { assertValidPrefix, type UserOf } from './forward.ts'
 import { mount, type MountedSystem } from './mount-system.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('@nestjs/core')
+import { beforeDestroy, orderHooks, SHUTDOWN_MODULES } from './nestjs-hook-order.ts'
 
 /** What the factory of `HoldfastModule` returns: a system, and any options of `serve`. */
 export interface HoldfastModuleOptions extends ServeOptions {
@@ -97,7 +96,7 @@ export class HoldfastModule {
     const token = Symbol('HoldfastModuleOptions')
     return {
       module: HoldfastModule,
-      imports,
+      imports: [...imports, ...SHUTDOWN_MODULES],
       providers: [
         // NestJS passes the providers in `inject`, whose types it does not know.
         {
@@ -109,9 +108,16 @@ export class HoldfastModule {
           // It must not inject the options: NestJS calls no hooks of a provider that depends on a
           // request-scoped one, so the system would silently never start (N3).
           provide: HoldfastService,
-          inject: [ModuleRef, HttpAdapterHost, ApplicationConfig],
-          useFactory: (modules: ModuleRef, host: HttpAdapterHost, config: ApplicationConfig) =>
-            new Lifecycle({ modules, host, config, token, inject }),
+          inject: [ModuleRef, HttpAdapterHost, ApplicationConfig, ModulesContainer],
+          useFactory: (
+            modules: ModuleRef,
+            host: HttpAdapterHost,
+            config: ApplicationConfig,
+            container: ModulesContainer,
+          ) => {
+            orderHooks(container, token, inject)
+            return new Lifecycle({ modules, host, config, token, inject })
+          },
         },
       ],
       exports: [HoldfastService],
@@ -122,7 +128,8 @@ export class HoldfastModule {
 interface Application {
   readonly modules: ModuleRef
   readonly host: HttpAdapterHost
-  readonly config: ApplicationConfig
+  /** NestJS 10.0 has none in an application without a server. */
+  readonly config: ApplicationConfig | undefined
   /** The token of the factory's result. */
   readonly token: symbol
   readonly inject: readonly InjectionToken[]
@@ -141,16 +148,21 @@ class Lifecycle implements HoldfastService {
     assertNotRequestScoped(modules, inject)
     const { system, user, prefix, unguarded, ...options } =
       modules.get<HoldfastModuleOptions>(token)
-    const path = prefix ?? `/${config.getGlobalPrefix()}`.replaceAll(/\/(?=\/|$)/g, '')
+    const path = prefix ?? `/${config?.getGlobalPrefix() ?? ''}`.replaceAll(/\/(?=\/|$)/g, '')
     assertValidPrefix(path)
     // An application context has no server, and runs only subscriptions and background work.
     const adapter: AbstractHttpAdapter | undefined = host.httpAdapter ?? undefined
-    const guards = [...config.getGlobalGuards(), ...config.getGlobalRequestGuards()]
+    const guards = config ? [...config.getGlobalGuards(), ...config.getGlobalRequestGuards()] : []
     assertOpenOnPurpose(system, unguarded, {
       isGuarded: adapter !== undefined && guards.length > 0,
     })
     const mounted = await mount(system, options)
     this.mounted = mounted
+    const drain = async (): Promise<void> => {
+      if (adapter !== undefined) disableKeepAlive(adapter.getHttpServer())
+      await mounted.drain()
+    }
+    beforeDestroy(modules, drain)
     if (adapter === undefined) return
     try {
       // The user's function was written for the request of this platform.
@@ -159,11 +171,7 @@ class Lifecycle implements HoldfastService {
       await mounted.drain()
       throw error
     }
-    drainBeforeClose(adapter, mounted)
-  }
-
-  async onModuleDestroy(): Promise<void> {
-    await this.mounted?.drain()
+    delayBeforeClose(adapter, drain)
   }
 }
 
@@ -225,17 +233,8 @@ async function addRoutes(
   }
 }
 
-/**
- * Implements N2. NestJS destroys the root module first and closes its server last, so
- * `onModuleDestroy` alone would come too late. Only the adapter's `beforeClose` runs earlier.
- */
-function drainBeforeClose(adapter: AbstractHttpAdapter, mounted: MountedSystem): void {
+/** With `return503OnClosing`, NestJS 12 rejects requests from `beforeClose` on, which must wait for the shutdown delay. */
+function delayBeforeClose(adapter: AbstractHttpAdapter, drain: () => Promise<void>): void {
   const original = adapter.beforeClose?.bind(adapter)
-  Object.assign(adapter, {
-    async beforeClose() {
-      disableKeepAlive(adapter.getHttpServer())
-      await mounted.drain()
-      return original?.()
-    },
-  })
+  Object.assign(adapter, { beforeClose: async () => drain().then(original) })
 }
