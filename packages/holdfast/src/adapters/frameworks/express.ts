@@ -4,7 +4,6 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Request, RequestHandler } from 'express'
-import { HoldfastError } from '../../base/errors/index.ts'
 import { assertKnownOptions } from '../../model/index.ts'
 import { isPlainObject } from '../../model/serialization/index.ts'
 import type { WireHandler } from '../../base/world/index.ts'
@@ -16,10 +15,10 @@ import {
   forward,
   type UserOf,
   rawBodyMatcher,
+  serializeJson,
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
 
 /** Options for `expressMiddleware`. */
 export interface ExpressOptions {
@@ -43,7 +42,6 @@ export function expressMiddleware(
   mounted: MountedSystem,
   options: ExpressOptions = {},
 ): RequestHandler {
-  assertPeerVersion('express')
   assertKnownOptions('expressMiddleware', options, ['user'])
   assertAcceptsUser(mounted.system, options.user)
   const needsRawBody = rawBodyMatcher(mounted.system)
@@ -123,17 +121,4 @@ function isPlaceholder(request: Request): boolean {
   const isUnparsed = 'param' in request && !('_body' in request)
   const length = request.headers['content-length']
   return isEmpty && (length === undefined ? isUnparsed : Number(length) >= shortestField.length)
-}
-
-function serializeJson(body: unknown): string {
-  try {
-    return JSON.stringify(body, (_, value: unknown) => {
-      // `1e999` is parsed as Infinity, which would be written as null.
-      if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError('not finite')
-      return value
-    })
-  } catch (cause) {
-    const detail = 'the body is nested too deeply, or has a number that is too large'
-    throw new HoldfastError('HF_REQUEST_MALFORMED', { detail, cause })
-  }
 }

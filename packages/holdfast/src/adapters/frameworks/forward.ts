@@ -85,6 +85,20 @@ function needsRawBody(operation: CallableOperation): boolean {
   return isRawRoute(operation) || (operation.http?.webhook ?? operation.http?.upload) !== undefined
 }
 
+/** Reverses the work of a JSON parser. @throws HF_REQUEST_MALFORMED if that would change a value. */
+export function serializeJson(body: unknown): string {
+  try {
+    return JSON.stringify(body, (_, value: unknown) => {
+      // `1e999` is parsed as Infinity, which would be written as null.
+      if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError('not finite')
+      return value
+    })
+  } catch (cause) {
+    const detail = 'the body is nested too deeply, or has a number that is too large'
+    throw new HoldfastError('HF_REQUEST_MALFORMED', { detail, cause })
+  }
+}
+
 /** Creates the error for a body whose bytes the application's middleware has not kept. */
 export function consumedBodyError(fix: string): HoldfastError {
   const detail = "this route needs the raw body, but the application's middleware has consumed it"

@@ -13,13 +13,12 @@ import {
   consumedBodyError,
   encodeUser,
   forward,
+  rawBodyMatcher,
+  serializeJson,
   type UserOf,
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('hono')
 
 /** Options for `honoMiddleware`. */
 export interface HonoOptions<E extends Env = Env> {
@@ -50,15 +49,20 @@ export function honoMiddleware<E extends Env = Env>(
   const { prefix = '' } = options
   assertValidPrefix(prefix)
   assertAcceptsUser(mounted.system, options.user)
+  const needsRawBody = rawBodyMatcher(mounted.system)
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
     const path = pathname.slice(prefix.length) + search
     if (!pathname.startsWith(`${prefix}/`) || !mounted.hasRoute(c.req.method, path)) return next()
     const readCached = async (bytesMax: number): Promise<Uint8Array> => {
-      const { text, arrayBuffer, blob } = c.req.bodyCache
-      // Hono would serialize anything else again, so the bytes would differ.
-      if ((text ?? arrayBuffer ?? blob) === undefined) throw consumedBodyError(RAW_BODY_FIX)
-      return withinLimit(new Uint8Array(await c.req.arrayBuffer()), bytesMax)
+      // Hono derives every other form of the body from the one that it has cached first.
+      const [first] = Object.keys(c.req.bodyCache)
+      if (first === 'text' || first === 'arrayBuffer' || first === 'blob')
+        return withinLimit(new Uint8Array(await c.req.arrayBuffer()), bytesMax)
+      // Older versions keep only the parsed value.
+      if (first !== 'json' || needsRawBody(c.req.method, path))
+        throw consumedBodyError(RAW_BODY_FIX)
+      return withinLimit(Buffer.from(serializeJson(await c.req.json())), bytesMax)
     }
     const user = encodeUser(await options.user?.(c))
     const replacements = { path, user, readBody: c.req.raw.bodyUsed ? readCached : undefined }
