@@ -17,7 +17,6 @@ import {
   withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
 
 /** Options for `fastifyPlugin`. */
 export interface FastifyOptions {
@@ -39,7 +38,6 @@ export function fastifyPlugin(
   mounted: MountedSystem,
   options: FastifyOptions = {},
 ): FastifyPluginAsync {
-  assertPeerVersion('fastify')
   assertKnownOptions('fastifyPlugin', options, ['user'])
   assertAcceptsUser(mounted.system, options.user)
   return async (app) => {

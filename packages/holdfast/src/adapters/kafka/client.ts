@@ -4,18 +4,11 @@
  * A client is discarded after a failure. Many bug reports of Kafka clients describe one that is
  * stuck with a stale leader, coordinator or connection, and a new client has none of these.
  */
-import {
-  type Base,
-  type BaseOptions,
-  type ConnectionOptions,
-  findErrorBy,
-} from '@platformatic/kafka'
+import type { Base, BaseOptions, ConnectionOptions } from '@platformatic/kafka'
+import * as kafka from '@platformatic/kafka'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { randomInteger, type World } from '../../base/world/index.ts'
 import type { KafkaAddress } from '../../host/index.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('@platformatic/kafka')
 
 /** How to connect to Kafka. */
 export interface ClientSettings {
@@ -43,7 +36,15 @@ export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): P
   #client: Client | undefined
   #isClosed = false
 
+  /** @throws HF_CONFIG_INVALID (effect none) if the package is too old. */
   constructor(settings: ClientSettings, topic: string, create: (options: BaseOptions) => Client) {
+    if (!Object.hasOwn(kafka, 'findErrorBy')) {
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail:
+          "this version of @platformatic/kafka has no `findErrorBy`, which Holdfast needs to read Kafka's errors",
+        fix: 'Install @platformatic/kafka 2.15 or later.',
+      })
+    }
     this.#settings = settings
     this.#topic = topic
     this.#create = create
@@ -110,7 +111,9 @@ function buildOptions({ address, connection, clientId, world }: ClientSettings):
 
 /** True if Kafka responded with one of these errors, such as `OFFSET_OUT_OF_RANGE`. */
 export function isKafkaError(error: unknown, ...names: readonly string[]): boolean {
-  return error instanceof Error && names.some((name) => findErrorBy(error, 'apiId', name) !== null)
+  return (
+    error instanceof Error && names.some((name) => kafka.findErrorBy(error, 'apiId', name) !== null)
+  )
 }
 
 /** True if Kafka works, but does not accept this record. */

@@ -14,10 +14,6 @@ import {
   type NodeConnectionOptions,
 } from '@nats-io/transport-node'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('@nats-io/jetstream')
-assertPeerVersion('@nats-io/transport-node')
 
 /** The servers to connect to and the identity to connect with. */
 export interface NatsAddress {

@@ -21,6 +21,10 @@ const PREFIX = '/pglite'
 
 /** Copies the files of all bundled extensions into an open PGlite. */
 export function installExtensions(database: FileTarget): void {
+  if (typeof database.copyToFS !== 'function')
+    throw new Error(
+      'this version of PGlite cannot load extensions. Install @electric-sql/pglite 0.5 or later',
+    )
   for (const [path, content] of readBundles()) database.copyToFS(`${PREFIX}/${path}`, content)
 }
 

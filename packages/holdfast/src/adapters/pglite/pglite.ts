@@ -27,7 +27,6 @@ import {
 } from '../../base/world/index.ts'
 import { FileLock } from './file-lock.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
 import { type Engine, hasWorkerFile, openInCurrentThread, openInWorker } from './engine.ts'
 import { ensureTemplate } from './template.ts'
 import { PgliteStream } from './duplex-stream.ts'
@@ -81,7 +80,6 @@ const VACUUM_IDLE_MS = 100
  *   full, or HF_DB_UNREACHABLE if its files cannot be opened.
  */
 export async function connectPglite(options: PgliteOptions = {}): Promise<ConnectionPool> {
-  assertPeerVersion('@electric-sql/pglite')
   const { thread = hasWorkerFile() ? 'own' : 'main' } = options
   const directory = options.directory === undefined ? undefined : resolve(options.directory)
   const templates = options.templates ?? (directory === undefined ? undefined : dirname(directory))

@@ -9,11 +9,8 @@
  *   R3. Subscriptions are restored after reconnecting.
  */
 import { once } from 'node:events'
-import { createClient, RESP_TYPES, TimeoutReadError } from '@redis/client'
+import * as redis from '@redis/client'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('@redis/client')
 
 /** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000
@@ -79,7 +76,8 @@ export class RedisConnection {
       const reason = error instanceof Error ? error.message || error.name : String(error)
       // Disconnect explicitly (R2), which also rejects the other commands in flight. The socket
       // timeout would not close a stalled connection, because every write counts as activity.
-      const shouldDisconnect = error instanceof TimeoutReadError || reason.startsWith('READONLY')
+      const shouldDisconnect =
+        error instanceof redis.TimeoutReadError || reason.startsWith('READONLY')
       if (shouldDisconnect && this.#client.isOpen) this.#client.destroy()
       throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
         detail: `Redis at ${this.#url.host}: ${reason}`,
@@ -100,7 +98,14 @@ export class RedisConnection {
 // The return type is left to inference, because it depends on the options: `typeMapping` determines
 // which replies are buffers.
 function createRedisClient(url: URL) {
-  return createClient({
+  if (!Object.hasOwn(redis, 'TimeoutReadError')) {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        'this version of @redis/client cannot time out a command that it has sent, so a stalled connection would stop all deliveries',
+      fix: 'Install @redis/client 6.4 or later.',
+    })
+  }
+  return redis.createClient({
     url: url.href,
     RESP: 2,
     disableOfflineQueue: true,
@@ -113,7 +118,7 @@ function createRedisClient(url: URL) {
     commandOptions: {
       timeout: REQUEST_MS_MAX,
       rejectInFlight: true,
-      typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer },
+      typeMapping: { [redis.RESP_TYPES.BLOB_STRING]: Buffer },
     },
   })
 }

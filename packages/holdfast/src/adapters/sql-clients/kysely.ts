@@ -32,9 +32,6 @@ import {
 } from '../../model/index.ts'
 import { assertDeferrable } from './deferrable.ts'
 import { createExternalExecutor, assertNotClient } from './external-transaction.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('kysely')
 
 /** The `tx` of a handler that uses Kysely. */
 export type KyselyTransaction<DB> = Kysely<DB> & {
