@@ -26,6 +26,17 @@ export interface KafkaSettings extends ClientSettings {
 
 const REQUEST_MS_MAX = 10_000
 
+/** @throws HF_CONFIG_INVALID (effect none) if the package is too old. */
+export function assertUsablePackage(): void {
+  if (!Object.hasOwn(kafka, 'findErrorBy')) {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        "this version of @platformatic/kafka has no `findErrorBy`, which Holdfast needs to read Kafka's errors",
+      fix: 'Install @platformatic/kafka 2.15 or later.',
+    })
+  }
+}
+
 /** A client for one topic, which connects on demand. */
 export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): Promise<void> }> {
   readonly #settings: ClientSettings
@@ -36,15 +47,8 @@ export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): P
   #client: Client | undefined
   #isClosed = false
 
-  /** @throws HF_CONFIG_INVALID (effect none) if the package is too old. */
   constructor(settings: ClientSettings, topic: string, create: (options: BaseOptions) => Client) {
-    if (!Object.hasOwn(kafka, 'findErrorBy')) {
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail:
-          "this version of @platformatic/kafka has no `findErrorBy`, which Holdfast needs to read Kafka's errors",
-        fix: 'Install @platformatic/kafka 2.15 or later.',
-      })
-    }
+    assertUsablePackage()
     this.#settings = settings
     this.#topic = topic
     this.#create = create

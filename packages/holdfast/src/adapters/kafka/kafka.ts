@@ -14,6 +14,7 @@ import {
 } from '../../events/index.ts'
 import { KAFKA_REPLICAS, parseKafkaUrl } from '../../host/index.ts'
 import { assertCount, assertKnownOptions, assertTopicName } from '../../model/index.ts'
+import { assertUsablePackage } from './client.ts'
 import { KafkaQueues } from './queues.ts'
 
 /** Connection settings for the Kafka broker. */
@@ -53,6 +54,8 @@ export function kafka(options: KafkaOptions): BrokerFactory {
   if (typeof address === 'string')
     throw new HoldfastError('HF_CONFIG_INVALID', { detail: `kafka: url ${address}` })
   const create: BrokerFactory = (context) => {
+    // Clients are created on demand, which would let the service start.
+    assertUsablePackage()
     const { world, system, service } = context
     const { prefix = defaultBrokerPrefix(system) } = options
     const clientId = `${prefix}.${service.name}`
