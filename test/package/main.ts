@@ -8,6 +8,7 @@ import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
+import { checkLibraries } from './libraries.ts'
 import { checkLoading } from './loading.ts'
 import { scaffold } from './project.ts'
 import { checkTemplate } from './templates.ts'
@@ -17,6 +18,7 @@ import { followTutorial } from './tutorial.ts'
 /** The steps start in this order, so the long ones come first. */
 const STEPS: Readonly<Record<string, () => unknown>> = {
   tutorial: async () => followTutorial(await scaffold('sql')),
+  libraries: checkLibraries,
   drizzle: async () => {
     const project = await checkTemplate('drizzle')
     await checkImage(project)

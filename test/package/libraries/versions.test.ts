@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import manifest from '../../../package.json' with { type: 'json' }
+import { rowsOf, sectionsOf } from '../../repository/docs/page.ts'
+import { LIBRARIES } from './versions.ts'
+
+const BROKER_CLIENTS = [
+  '@nats-io/jetstream',
+  '@nats-io/transport-node',
+  '@platformatic/kafka',
+  '@redis/client',
+] as const
+
+test('the support page lists exactly the versions of libraries that are tested', () => {
+  const section = sectionsOf(readFileSync('docs/reference/support.md', 'utf8')).get('Libraries')
+
+  assert.deepEqual(rowsOf(section ?? ''), [
+    ...Object.entries(LIBRARIES).map(([name, versions]) => [`\`${name}\``, ...versions]),
+    ...BROKER_CLIENTS.map((name) => [`\`${name}\``, manifest.devDependencies[name]]),
+  ])
+})
