@@ -4,7 +4,7 @@
  */
 import { Hono } from 'hono'
 import { toResponse } from './response.ts'
-import type { Shipping } from './shipping.ts'
+import type { Shipment, Shipping } from './shipping.ts'
 
 export function honoShop(shipping: Shipping): Hono {
   const app = new Hono()
@@ -19,7 +19,8 @@ export function honoShop(shipping: Shipping): Hono {
   })
 
   app.post('/orders/:orderId/parcel', async (context) => {
-    const shipment = { ...(await context.req.json()), orderId: context.req.param('orderId') }
+    const sent = await context.req.json<Omit<Shipment, 'orderId'>>()
+    const shipment = { ...sent, orderId: context.req.param('orderId') }
     const { status, body } = await toResponse(shipping.ship(shipment, context.req.raw.signal))
     return Response.json(body, { status })
   })
