@@ -10,6 +10,7 @@ import { checkBundledEnvironments, checkUnbundledEnvironments } from './environm
 import { checkExporterCommand, checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
+import { checkLibraries } from './libraries.ts'
 import { checkLoading } from './loading.ts'
 import { scaffold } from './project.ts'
 import { checkTemplate } from './templates.ts'
@@ -19,6 +20,7 @@ import { followTutorial } from './tutorial.ts'
 /** The steps start in this order, so the long ones come first. The part of a name before a slash selects a group. */
 const STEPS: Readonly<Record<string, () => unknown>> = {
   tutorial: async () => followTutorial(await scaffold('sql')),
+  libraries: checkLibraries,
   drizzle: async () => {
     const project = await checkTemplate('drizzle')
     await checkImage(project)

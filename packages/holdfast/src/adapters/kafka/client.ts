@@ -4,18 +4,11 @@
  * A client is discarded after a failure. Many bug reports of Kafka clients describe one that is
  * stuck with a stale leader, coordinator or connection, and a new client has none of these.
  */
-import {
-  type Base,
-  type BaseOptions,
-  type ConnectionOptions,
-  findErrorBy,
-} from '@platformatic/kafka'
+import type { Base, BaseOptions, ConnectionOptions } from '@platformatic/kafka'
+import * as kafka from '@platformatic/kafka'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { randomInteger, type World } from '../../base/world/index.ts'
 import type { KafkaAddress } from '../../host/index.ts'
-import { assertPeerVersion } from '../peer-versions.ts'
-
-assertPeerVersion('@platformatic/kafka')
 
 /** How to connect to Kafka. */
 export interface ClientSettings {
@@ -33,6 +26,17 @@ export interface KafkaSettings extends ClientSettings {
 
 const REQUEST_MS_MAX = 10_000
 
+/** @throws HF_CONFIG_INVALID (effect none) if the package is too old. */
+export function assertUsablePackage(): void {
+  if (!Object.hasOwn(kafka, 'findErrorBy')) {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        "this version of @platformatic/kafka has no `findErrorBy`, which Holdfast needs to read Kafka's errors",
+      fix: 'Install @platformatic/kafka 2.15 or later.',
+    })
+  }
+}
+
 /** A client for one topic, which connects on demand. */
 export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): Promise<void> }> {
   readonly #settings: ClientSettings
@@ -44,6 +48,7 @@ export class KafkaClient<Client extends Pick<Base, 'connections'> & { close(): P
   #isClosed = false
 
   constructor(settings: ClientSettings, topic: string, create: (options: BaseOptions) => Client) {
+    assertUsablePackage()
     this.#settings = settings
     this.#topic = topic
     this.#create = create
@@ -110,7 +115,9 @@ function buildOptions({ address, connection, clientId, world }: ClientSettings):
 
 /** True if Kafka responded with one of these errors, such as `OFFSET_OUT_OF_RANGE`. */
 export function isKafkaError(error: unknown, ...names: readonly string[]): boolean {
-  return error instanceof Error && names.some((name) => findErrorBy(error, 'apiId', name) !== null)
+  return (
+    error instanceof Error && names.some((name) => kafka.findErrorBy(error, 'apiId', name) !== null)
+  )
 }
 
 /** True if Kafka works, but does not accept this record. */
