@@ -108,6 +108,7 @@ function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !added.test(name))),
     PATH: [...(usesMachineNode ? [] : [nodeFolder]), ...path].join(delimiter),
     NO_COLOR: '1',
+    CHECKPOINT_DISABLE: '1',
     DO_NOT_TRACK: '1',
     NEXT_TELEMETRY_DISABLED: '1',
     npm_config_prefer_offline: 'true',

@@ -11,6 +11,7 @@ export {
   escapeLines,
   escapeText,
   HoldfastError,
+  isError,
   isHoldfastError,
   unreachable,
 } from './base/errors/index.ts'

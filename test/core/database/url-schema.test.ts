@@ -102,6 +102,8 @@ test("a second schema does not take over the first one's work, and the error's f
   await queryOnce(url, 'create schema hf_test')
   await using _ = await startGreeter(`${url}?schema=test`)
   await enqueue(url, 'fake', 'test')
+  await enqueue(url, 'also real', 'public')
+  await assert.rejects(enqueue(`${url}?schema=test`, 'from a driver adapter'), /several schemas/)
 
   await waitForNames(url, 'test', 'fake')
 })

@@ -24,7 +24,7 @@ test("the program and the operator's commands run", async () => {
 test('the test kit runs', async () => {
   const tests = `import { test } from 'node:test'; import { defineTests } from './test-kit'; defineTests(test)`
 
-  assert.match(await project.run(`node --import tsx --input-type=module -e "${tests}"`), /pass 3/)
+  assert.match(await project.run(`node --import tsx --input-type=module -e "${tests}"`), /pass 4/)
 })
 
 test('`import` and `require` reach the same Holdfast, also where `require` cannot load ES modules', async () => {

@@ -1,5 +1,5 @@
 /**
- * The versions that `libraries.ts` installs. `versions.test.ts` compares them with docs/reference/support.md.
+ * The versions that `libraries.ts` installs. `supported-versions.test.ts` compares them with docs/reference/support.md.
  */
 
 /** The projects. The middle one exists for the major versions between the other two. */

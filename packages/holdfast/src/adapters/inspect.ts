@@ -1,7 +1,7 @@
 /**
  * Read-only inspections of NATS, Kafka and of certificate files, for the command line.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError, isError } from '../base/errors/index.ts'
 import type { Config, KafkaAddress } from '../host/index.ts'
 import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
 import { importAdapter } from './optional-module.ts'
@@ -64,6 +64,6 @@ export async function inspectCertificate(
   }
   const files = await CertificateFiles.open(paths, new ServiceIdentities(tls).idOf(service))
   const [problem] = await files.reload()
-  if (problem instanceof Error) throw problem
+  if (isError(problem)) throw problem
   return files.current.pair.chain[0].validToDate
 }

@@ -6,7 +6,7 @@
  * records the whole chain.
  */
 import { inspect } from 'node:util'
-import { escapeText, isHoldfastError } from '../base/errors/index.ts'
+import { escapeText, isError, isHoldfastError } from '../base/errors/index.ts'
 import { type TelemetryEvent, findUserLocation } from '../telemetry/index.ts'
 
 /** The maximum number of causes to follow, because a chain can be circular. */
@@ -20,7 +20,7 @@ export function formatError(error: unknown): string {
   const causes = listCauses(error)
   const relevant =
     causes.find((each) => !isHoldfastError(each, 'HF_HANDLER_FAILED')) ?? causes.at(-1)
-  const stacks = causes.toReversed().map((each) => (each instanceof Error ? each.stack : ''))
+  const stacks = causes.toReversed().map((each) => (isError(each) ? each.stack : ''))
   const frames = stacks.join('\n').split('\n')
   const location = findUserLocation(
     frames.filter((each) => !each.includes('/node_modules/')).join('\n'),
@@ -35,7 +35,7 @@ export function toLogRecord(event: TelemetryEvent): object {
 
 function serializeError(error: unknown, depth = 0): unknown {
   // Any value can be thrown, including ones that JSON cannot represent.
-  if (!(error instanceof Error)) return typeof error === 'string' ? error : inspect(error)
+  if (!isError(error)) return typeof error === 'string' ? error : inspect(error)
   const { name, message, stack, cause } = error
   const nested =
     cause === undefined || depth >= CAUSES_MAX ? {} : { cause: serializeError(cause, depth + 1) }
@@ -45,7 +45,7 @@ function serializeError(error: unknown, depth = 0): unknown {
 /** Returns the error followed by its chain of causes. */
 function listCauses(error: unknown): readonly unknown[] {
   const causes = [error]
-  for (let next = error; next instanceof Error && causes.length < CAUSES_MAX;) {
+  for (let next = error; isError(next) && causes.length < CAUSES_MAX;) {
     next = next.cause
     if (next !== undefined) causes.push(next)
   }
@@ -53,8 +53,8 @@ function listCauses(error: unknown): readonly unknown[] {
 }
 
 function formatMessage(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error)
-  const isNamed = error instanceof Error && !isHoldfastError(error) && error.name !== 'Error'
+  const message = isError(error) ? error.message : String(error)
+  const isNamed = isError(error) && !isHoldfastError(error) && error.name !== 'Error'
   const [line = ''] = `${isNamed ? `${error.name}: ` : ''}${message}`.split('\n', 1)
   return line.slice(0, MESSAGE_MAX)
 }

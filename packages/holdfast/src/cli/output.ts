@@ -11,6 +11,7 @@ import {
   escapeLines,
   escapeText,
   HoldfastError,
+  isError,
   isHoldfastError,
 } from '../base/errors/index.ts'
 
@@ -100,11 +101,11 @@ export function errorToJson(error: unknown): object {
 function formatFailure(error: unknown): string {
   const mark = paint('red', '✗', process.stderr)
   if (isHoldfastError(error)) {
-    const cause = error.cause instanceof Error ? [`  cause  ${firstLine(error.cause.message)}`] : []
+    const cause = isError(error.cause) ? [`  cause  ${firstLine(error.cause.message)}`] : []
     return [`${mark} ${error.code}  ${error.message}`, ...cause, `  fix    ${error.fix}`].join('\n')
   }
   const [title, ...frames] = (
-    error instanceof Error ? (error.stack ?? error.message) : String(error)
+    isError(error) ? (error.stack ?? error.message) : String(error)
   ).split('\n')
   return [`${mark} ${title ?? ''}`, ...frames].join('\n')
 }

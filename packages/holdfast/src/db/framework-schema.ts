@@ -90,6 +90,8 @@ interface Schemas {
   readonly isMissing: boolean
   /** Empty if the search path leads to the only schema. */
   readonly owners: readonly SchemaOwner[]
+  /** False if the connection has the server's default search path. */
+  readonly hasOwnPath: boolean
   /** Those that may be emptied, and that this executor has not marked yet. */
   readonly unmarked: Set<string>
 }
@@ -139,6 +141,7 @@ async function findSchemas(executor: Executor): Promise<Schemas> {
     fallback: others.length === 0 ? (first ?? own) : own,
     isMissing: first === undefined || isUndecided || owners.length > 0,
     owners: owners.filter((each) => !isForOtherPath(each, path)),
+    hasOwnPath: path !== '$user',
     unmarked,
   }
   schemasByExecutor.set(executor, found)
@@ -172,7 +175,10 @@ export async function readOwners(
   return rows.map(({ owner }) => JSON.parse(owner))
 }
 
-function chooseSchema({ fallback, isMissing, owners }: Schemas, wanted?: WantedTables): string {
+function chooseSchema(
+  { fallback, isMissing, owners, hasOwnPath }: Schemas,
+  wanted?: WantedTables,
+): string {
   if (wanted === undefined) return fallback
   const { service, job = '' } = wanted
   const matches = owners.filter((each) =>
@@ -186,10 +192,12 @@ function chooseSchema({ fallback, isMissing, owners }: Schemas, wanted?: WantedT
     service === undefined &&
     owner !== undefined &&
     (fallback === DEFAULT_SCHEMA || owner.service === WORKER)
+  // Prisma's driver adapters keep the default path whatever their `?schema=` is, so that path cannot choose between two values.
+  const isAmbiguous = !hasOwnPath && new Set(matches.map(urlEntryOf)).size > 1
   if (
     owners.length === 0
       ? !isMissing || job === ''
-      : isWorkers || matches.some((each) => each === owner)
+      : !isAmbiguous && (isWorkers || matches.some((each) => each === owner))
   )
     return fallback
   const subject =
@@ -197,7 +205,7 @@ function chooseSchema({ fallback, isMissing, owners }: Schemas, wanted?: WantedT
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${subject} has ${only ? 'tables in several schemas' : 'never started on this database'}`,
     fix: only
-      ? `Give the application's connections the search_path of one of them: ${matches.map(({ schema }) => schema).join(', ')}`
+      ? `Give the application's connections the search_path of one of them: ${matches.map(({ schema }) => schema).join(', ')}. In a URL, that is \`options=-csearch_path=public\` for hf, and \`options=-csearch_path=app\` for hf_app.`
       : "Await `startWorker`, `serve` or `mount` first, or run `holdfast migrate`. Check that they use the same database, and that this role may use Holdfast's schema.",
   })
 }

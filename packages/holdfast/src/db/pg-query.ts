@@ -1,7 +1,7 @@
 /**
  * Gives an executor the `query` method of node-postgres, for libraries that are written against that driver.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
+import { isError, isHoldfastError } from '../base/errors/index.ts'
 import type { PgQuery, PgResult, Rows, RowMode } from '../model/index.ts'
 import { sanitizeSql } from './statement-span.ts'
 
@@ -55,7 +55,7 @@ function commandOf(written: string): PgResult<never>['command'] {
 /** Callers read the SQLSTATE in `code`. Holdfast finds its own error in `cause`, if that reaches it. */
 function toDriverError(error: unknown): unknown {
   const driver = isHoldfastError(error) ? error.cause : undefined
-  if (!(driver instanceof Error) || isHoldfastError(driver)) return error
+  if (!isError(driver) || isHoldfastError(driver)) return error
   const copy = Object.assign(new Error(driver.message), driver, { cause: error })
   return Object.setPrototypeOf(copy, Object.getPrototypeOf(driver))
 }

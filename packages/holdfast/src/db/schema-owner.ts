@@ -203,7 +203,7 @@ function assertSameUrlSchema(
   const separate =
     pathSchema === schema
       ? 'give it its own database'
-      : `run: create schema ${pathSchema} authorization ${role}`
+      : `add \`options=-csearch_path=<schema>\` to the URLs of both, and run: create schema ${pathSchema} authorization ${role}`
   throw new HoldfastError('HF_DB_SHARED', {
     detail: `the schema ${schema} has the work of a database URL with ${recorded}, but this URL has ${urlEntry}`,
     fix: `If this is another application or environment, ${separate}. If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,

@@ -174,7 +174,7 @@ function buildErrorData({ code, constraint, table, column }: DriverError): unkno
 
 function parseDriverError(error: unknown): DriverError {
   const field = (name: string): string | undefined => {
-    const value: unknown = error instanceof Object ? Reflect.get(error, name) : undefined
+    const value: unknown = Reflect.get(Object(error), name)
     return typeof value === 'string' ? value : undefined
   }
   return {

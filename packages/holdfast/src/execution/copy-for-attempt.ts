@@ -6,6 +6,7 @@
  * request.
  */
 import { types } from 'node:util'
+import { toDate } from '../base/world/index.ts'
 
 /**
  * Copies plain objects, arrays, dates, maps and sets at every depth. Other class instances cannot
@@ -42,7 +43,7 @@ function shallowCopy(value: object): object | undefined {
   if (prototype === Map.prototype) return new Map()
   if (prototype === Set.prototype) return new Set()
   return types.isDate(value) && value.constructor.name === 'Date'
-    ? structuredClone(value)
+    ? toDate(value.getTime())
     : undefined
 }
 

@@ -15,6 +15,7 @@ export function deepFreeze<T>(value: T): T {
 function isPlain(value: unknown): value is object {
   if (Array.isArray(value)) return true
   if (typeof value !== 'object' || value === null || '~standard' in value) return false
+  // `Object.prototype` differs between realms.
   const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
+  return prototype === null || Object.getPrototypeOf(prototype) === null
 }

@@ -5,6 +5,7 @@
  * kind of line is therefore limited per second, and the next line says how many were left out. A failure
  * that repeats in a polling loop is logged once per minute, and the outer layers of a failure only as `info`.
  */
+import { isError } from '../base/errors/index.ts'
 import { isOverrideText } from '../policy/index.ts'
 import type { Clock } from '../base/world/index.ts'
 import { currentContext } from './context.ts'
@@ -80,7 +81,7 @@ function repeatKeyOf(event: TelemetryEvent): string | undefined {
   const kind = currentContext()?.background?.kind
   if (traceId !== undefined && kind !== 'leaders' && kind !== 'projections') return undefined
   if (code === 'HF_DB_UNREACHABLE' || code === 'HF_DB_TIMEOUT') return `${service} ${code}`
-  return `${service} ${operation} ${error instanceof Error ? error.message : code}`
+  return `${service} ${operation} ${isError(error) ? error.message : code}`
 }
 
 const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {

@@ -10,7 +10,7 @@
  *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
  *       input is.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
+import { isError, isHoldfastError } from '../base/errors/index.ts'
 
 const REDACTED = '[redacted]'
 const TRUNCATED = '[truncated]'
@@ -63,7 +63,7 @@ export function redactText(text: string): string {
 export function redactFields(fields: unknown): Record<string, unknown> {
   if (fields === undefined) return {}
   const budget = { values: VALUES_MAX, chars: CHARS_MAX }
-  if (fields instanceof Error) return redactObject({ error: fields }, 0, budget)
+  if (isError(fields)) return redactObject({ error: fields }, 0, budget)
   const isRecord =
     typeof fields === 'object' &&
     fields !== null &&
@@ -124,7 +124,7 @@ function redactValue(value: unknown, depth: number, budget: Budget): unknown {
   if (typeof value === 'bigint') return String(value)
   if (typeof value !== 'object') return undefined
   if (depth > DEPTH_MAX) return TRUNCATED
-  if (value instanceof Error) return redactObject(describeError(value), depth, budget)
+  if (isError(value)) return redactObject(describeError(value), depth, budget)
   if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
   if (value instanceof Map || value instanceof Set) return `[${value.size} entries]`
   if (hasJson(value)) return redactValue(value.toJSON(), depth + 1, budget)
@@ -162,7 +162,8 @@ function describeError(error: Error): object {
 export function listCombinedErrors(error: Error): readonly unknown[] {
   // Compilers that transform `using` have their own class, so `instanceof` would not find it.
   if ('suppressed' in error && 'error' in error) return [error.suppressed, error.error]
-  const errors: unknown = error instanceof AggregateError ? error.errors : undefined
+  const isAggregate = error instanceof AggregateError || error.name === 'AggregateError'
+  const errors: unknown = isAggregate ? Reflect.get(error, 'errors') : undefined
   return Array.isArray(errors) ? errors.slice(0, COMBINED_ERRORS_MAX) : []
 }
 
@@ -173,7 +174,7 @@ export function redactMessage(error: Error): string {
   if (typeof error.message !== 'string') return '[the message is not text]'
   if (involvesDatabase(error)) return '[withheld, because it can contain row values]'
   // `JSON.parse` quotes its input.
-  if (error instanceof SyntaxError && error.message.endsWith('is not valid JSON'))
+  if (error.name === 'SyntaxError' && error.message.endsWith('is not valid JSON'))
     return 'the text is not valid JSON'
   return redactText(error.message)
 }
@@ -182,7 +183,7 @@ function involvesDatabase(error: Error): boolean {
   const errors: unknown[] = [error]
   // An array's iterator also visits the elements that are added along the way.
   for (const current of errors) {
-    if (!(current instanceof Error)) continue
+    if (!isError(current)) continue
     const isFromServer = 'severity' in current || 'routine' in current
     if (isFromServer || (isHoldfastError(current) && current.code.startsWith('HF_DB_'))) return true
     if (errors.length < CAUSES_MAX) errors.push(current.cause, ...listCombinedErrors(current))

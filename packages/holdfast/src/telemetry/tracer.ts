@@ -8,7 +8,7 @@
  *       chain. A simulation therefore has the same outcome with and without it.
  *   T3. No method of a tracer or a span throws.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
+import { isError, isHoldfastError } from '../base/errors/index.ts'
 import type { SpanAttributes, SpanKind, SpanLink } from './span.ts'
 import type { Trace } from './trace-context.ts'
 
@@ -51,7 +51,7 @@ export function isSpan(trace: Trace | undefined): trace is Span {
 /** Returns the value of `error.type` for a thrown value. It never contains a message. */
 export function errorTypeOf(error: unknown): string {
   if (isHoldfastError(error)) return error.code
-  const name: unknown = error instanceof Error && error.name
+  const name: unknown = isError(error) && error.name
   return typeof name === 'string' && /^\w{1,64}$/.test(name) ? name : '_OTHER'
 }
 

@@ -8,6 +8,7 @@
  * Invariants:
  *   Q1. A read gets only errors that reads can get. Transaction control statements get none.
  */
+import { isError } from 'holdfast/internal'
 
 /** An error that can be raised in place of a statement. */
 export interface InjectedError {
@@ -80,7 +81,7 @@ export function listInjectableErrors(text: string): readonly InjectedError[] {
  * Returns true if the simulator raised this error. PostgreSQL's own 25006 has a different message.
  */
 export function isInjected(error: unknown): boolean {
-  return error instanceof Error && INJECTED_ERRORS.some(({ message }) => message === error.message)
+  return isError(error) && INJECTED_ERRORS.some(({ message }) => message === error.message)
 }
 
 /** Builds a statement that raises the error. */

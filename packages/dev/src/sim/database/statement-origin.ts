@@ -5,6 +5,7 @@
  * stack of each statement is therefore captured when it is sent.
  */
 import {
+  isError,
   type RowMode,
   type Service,
   type HandlerExecutor,
@@ -95,8 +96,7 @@ function withStackCapture(executor: HandlerExecutor): HandlerExecutor {
         // rejection that the handler ignores is still reported as unhandled.
         if (!isInTransaction) return
         rows.catch((error: unknown) => {
-          if (error instanceof Error && !statementStacks.has(error))
-            statementStacks.set(error, stacks)
+          if (isError(error) && !statementStacks.has(error)) statementStacks.set(error, stacks)
         })
       })
       return rows

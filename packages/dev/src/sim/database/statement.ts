@@ -1,6 +1,7 @@
 /**
  * The types for a statement in flight to a simulated server, and the error for a lost connection.
  */
+import { isError } from 'holdfast/internal'
 import type { QueryResult } from './transaction-state.ts'
 import type { Query } from './postgres.ts'
 
@@ -23,7 +24,7 @@ export interface RoundTrip {
 
 /** Returns the message of a thrown value. */
 export const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error)
+  isError(error) ? error.message : String(error)
 
 /** The error for a broken connection, worded as `pg` words it. */
 export class ConnectionLostError extends Error {

@@ -2,6 +2,7 @@
  * A session as the wire protocol server (`./postgres-wire`) uses it. Its queries have a
  * `WireRequest` as their shape.
  */
+import { isError } from 'holdfast/internal'
 import type { Incarnation } from '../kernel/process.ts'
 import type { Notification, Query, WireError, WireRequest, WireResult } from './postgres.ts'
 import type { SessionSettings } from './session-settings.ts'
@@ -64,5 +65,5 @@ export function findWireRequest({ shape }: Pick<Query, 'shape'>): WireRequest | 
 
 /** Returns true if PostgreSQL reported this error, so the connection is still usable. */
 export function isWireError(error: unknown): error is WireError {
-  return error instanceof Error && 'severity' in error
+  return isError(error) && 'severity' in error
 }

@@ -15,6 +15,7 @@
  */
 import {
   currentContext,
+  isError,
   isHoldfastError,
   findUserLocation,
   type Clock,
@@ -394,7 +395,7 @@ export function firstLine(text: string): string {
 
 /** Formats an error like `describeError` and appends the location in user code that threw it. */
 export function describeErrorWithLocation(error: unknown): string {
-  const location = error instanceof Error ? findUserLocation(error.stack) : undefined
+  const location = isError(error) ? findUserLocation(error.stack) : undefined
   return location === undefined ? describeError(error) : `${describeError(error)} (${location})`
 }
 
@@ -403,7 +404,7 @@ const CAUSES_MAX = 3
 
 /** Formats an error and its causes as one line. */
 export function describeError(error: unknown, depth = 0): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!isError(error)) return String(error)
   const name = isHoldfastError(error) ? error.code : error.name
   const summary = `${name}: ${firstLine(error.message)}`
   if (error.cause === undefined || depth >= CAUSES_MAX) return summary

@@ -10,6 +10,7 @@
  * four-thread pool that it shares with file system operations.
  */
 import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
+import { isError } from '../../base/errors/index.ts'
 import type { LookupResult, Lookup } from '../../rpc/discovery/index.ts'
 import type { EndpointConfig, SystemOptions } from '../../host/index.ts'
 import { formatOrigin } from '../http/origin.ts'
@@ -62,7 +63,7 @@ export function dnsLookup(
 
 /** Returns true if the name server responded that no such record exists. */
 function isNoSuchRecord(error: unknown): boolean {
-  const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
+  const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
   return code === NODATA || code === NOTFOUND
 }
 

@@ -22,7 +22,7 @@
  */
 import type { buildConnector, Dispatcher } from 'undici'
 import { assertRunsOnNode } from '../runtime-check.ts'
-import { type Code, HoldfastError } from '../../base/errors/index.ts'
+import { type Code, HoldfastError, isError } from '../../base/errors/index.ts'
 import {
   type Abort,
   type AbortListener,
@@ -274,12 +274,12 @@ class Exchange implements Dispatcher.DispatchHandler, AbortListener {
     // A request that has not started cannot be aborted, but `onRequestStart` will prevent it from
     // being written.
     if (this.#controller === undefined) this.#callbacks.reject(this.#toCallError(reason))
-    else this.#controller.abort(reason instanceof Error ? reason : new Error('aborted'))
+    else this.#controller.abort(isError(reason) ? reason : new Error('aborted'))
   }
 
   #toCallError(cause: unknown): HoldfastError {
     if (cause instanceof HoldfastError && cause.code === 'HF_CONNECTION_LOST') return cause
-    const reason = cause instanceof Error ? cause.message || cause.name : String(cause)
+    const reason = isError(cause) ? cause.message || cause.name : String(cause)
     if (this.#controller === undefined) return notSentError(`${this.#origin}: ${reason}`, cause)
     return createError('HF_CONNECTION_LOST', `${this.#origin}: ${reason}`, cause)
   }

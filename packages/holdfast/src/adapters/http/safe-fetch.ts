@@ -12,7 +12,7 @@
 import { lookup } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 import { assertRunsOnNode } from '../runtime-check.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import { nodeTimers } from '../../base/world/index.ts'
 import {
@@ -105,7 +105,7 @@ async function createFetch(limits: PublicCalls, env: Environment): Promise<Fetch
       const options = { method, headers: [...request.headers], body, redirect, signal, dispatcher }
       return await readResponse(await undici.fetch(url, options), limits)
     } catch (error) {
-      if (error instanceof TypeError && isHoldfastError(error.cause)) throw error.cause
+      if (isError(error) && isHoldfastError(error.cause)) throw error.cause
       if (!timeout.signal.aborted) throw error
       const detail = `${new URL(url).host} did not respond completely within ${limits.timeoutMs} ms`
       throw new HoldfastError('HF_CALL_TIMEOUT', { detail })

@@ -6,7 +6,7 @@
  */
 import type { Base, BaseOptions, ConnectionOptions } from '@platformatic/kafka'
 import * as kafka from '@platformatic/kafka'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import { randomInteger, type World } from '../../base/world/index.ts'
 import type { KafkaAddress } from '../../host/index.ts'
 
@@ -115,9 +115,7 @@ function buildOptions({ address, connection, clientId, world }: ClientSettings):
 
 /** True if Kafka responded with one of these errors, such as `OFFSET_OUT_OF_RANGE`. */
 export function isKafkaError(error: unknown, ...names: readonly string[]): boolean {
-  return (
-    error instanceof Error && names.some((name) => kafka.findErrorBy(error, 'apiId', name) !== null)
-  )
+  return isError(error) && names.some((name) => kafka.findErrorBy(error, 'apiId', name) !== null)
 }
 
 /** True if Kafka works, but does not accept this record. */
@@ -163,7 +161,7 @@ function toHoldfastError(topic: string, cause: unknown): HoldfastError {
 }
 
 function describeRootCause(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!isError(error)) return String(error)
   const inner: unknown =
     error instanceof AggregateError ? error.errors.findLast(Boolean) : error.cause
   return inner === undefined ? error.message : describeRootCause(inner)

@@ -7,7 +7,7 @@ import {
   type ClusterTopicMetadata,
   ConfigResourceTypes,
 } from '@platformatic/kafka'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 import { nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import type { KafkaAddress } from '../../host/index.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
@@ -37,7 +37,7 @@ async function findMetadata(
 ): Promise<ClusterTopicMetadata | undefined> {
   return readMetadata(client, name).catch((error: unknown) => {
     // The client reports this without Kafka's error code.
-    if (error instanceof Error && error.message.startsWith('Unknown topic')) return undefined
+    if (isError(error) && error.message.startsWith('Unknown topic')) return undefined
     throw error
   })
 }

@@ -13,7 +13,7 @@ import {
   type NatsConnection,
   type NodeConnectionOptions,
 } from '@nats-io/transport-node'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 /** The servers to connect to and the identity to connect with. */
 export interface NatsAddress {
@@ -138,7 +138,7 @@ export function isConfigurationError(error: unknown): error is JetStreamApiError
 
 /** Returns true if no server in the cluster has JetStream enabled. */
 export function isJetStreamDisabled(error: unknown, { info }: NatsConnection): boolean {
-  const isNotEnabled = error instanceof Error && error.name === 'JetStreamNotEnabled'
+  const isNotEnabled = isError(error) && error.name === 'JetStreamNotEnabled'
   return info?.jetstream !== true && (isNotEnabled || error instanceof errors.NoRespondersError)
 }
 
@@ -149,10 +149,10 @@ export function isResourceMissing(error: unknown): boolean {
   const { StreamNotFound, ConsumerNotFound } = JetStreamApiCodes
   if (error instanceof JetStreamApiError)
     return error.code === StreamNotFound || error.code === ConsumerNotFound
-  return error instanceof Error && error.name === 'JetStreamNotEnabled'
+  return isError(error) && error.name === 'JetStreamNotEnabled'
 }
 
 /** Returns a short description of a client error. */
 export function describeError(error: unknown): string {
-  return error instanceof Error ? error.message.slice(0, 200) : typeof error
+  return isError(error) ? error.message.slice(0, 200) : typeof error
 }

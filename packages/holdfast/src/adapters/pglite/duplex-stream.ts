@@ -5,6 +5,7 @@
  * write waits until the previous response has been pushed.
  */
 import { Duplex } from 'node:stream'
+import { isError } from '../../base/errors/index.ts'
 import type { Engine } from './engine.ts'
 
 /** The stream that `pg` uses as its socket. */
@@ -47,7 +48,7 @@ export class PgliteStream extends Duplex {
       if (length > 0) this.push(Buffer.from(buffer, byteOffset, length))
       done()
     } catch (error) {
-      done(error instanceof Error ? error : new Error(String(error)))
+      done(isError(error) ? error : new Error(String(error)))
     }
   }
 }

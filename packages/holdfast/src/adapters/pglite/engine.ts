@@ -8,6 +8,7 @@
  */
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
+import { isError } from '../../base/errors/index.ts'
 import { adapterFile } from '../optional-module.ts'
 import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
 
@@ -164,5 +165,5 @@ class LocalEngine implements Engine {
 }
 
 function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
+  return isError(error) ? error : new Error(String(error))
 }

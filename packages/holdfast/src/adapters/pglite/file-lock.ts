@@ -22,7 +22,7 @@
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import type { DatabaseSync } from 'node:sqlite'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 /** The process that holds the lock. */
 interface Owner {
@@ -103,7 +103,7 @@ function readOwner(path: string): Owner | undefined {
     return { ...UNKNOWN_OWNER, ...owner }
   } catch (error) {
     if (error instanceof SyntaxError) return UNKNOWN_OWNER
-    if (error instanceof Error && Reflect.get(error, 'code') === 'ENOENT') return undefined
+    if (isError(error) && Reflect.get(error, 'code') === 'ENOENT') return undefined
     throw error
   }
 }
@@ -112,7 +112,7 @@ const UNKNOWN_OWNER: Owner = { pid: 0, host: '' }
 
 /** Returns true for SQLITE_BUSY, which means that the lock is already held. */
 function isBusy(error: unknown): boolean {
-  return error instanceof Error && Reflect.get(error, 'errcode') === 5
+  return isError(error) && Reflect.get(error, 'errcode') === 5
 }
 
 function inUseError(path: string): HoldfastError {

@@ -16,7 +16,7 @@
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Connection, ConnectionPool } from '../../db/index.ts'
 import {
   type BorrowedSession,
@@ -285,7 +285,7 @@ const FREE_BYTES_MIN = 4 * 1024 * 1024
 
 async function toOpenError(directory: string | undefined, error: unknown): Promise<HoldfastError> {
   if (isHoldfastError(error)) return error
-  const reason = error instanceof Error ? error.message : String(error)
+  const reason = isError(error) ? error.message : String(error)
   const detail = `the embedded database in ${directory ?? 'memory'} cannot be opened: ${reason}`
   // PGlite reports no error code when the disk is full, so check the free space directly.
   const isFull = directory !== undefined && (await getFreeBytes(directory)) < FREE_BYTES_MIN

@@ -2,7 +2,7 @@
  * Says why a connection could not be opened, and how to fix that.
  */
 import { databaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 /** The server, the database, the role or the pooler has reached its limit of connections. */
 export class ConnectionLimitError extends HoldfastError {}
@@ -55,8 +55,8 @@ export function toUnreachableError(
   isHidden: boolean,
 ): HoldfastError {
   const { code, detail, data, fix } = databaseError(error)
-  const text = `${codeOf(error) ?? ''} ${error instanceof Error ? error.message : ''}`
-  const message = error instanceof Error && !isHidden ? `: ${error.message}` : ''
+  const text = `${codeOf(error) ?? ''} ${isError(error) ? error.message : ''}`
+  const message = isError(error) && !isHidden ? `: ${error.message}` : ''
   // A pooler reports every refusal as a protocol violation, 28000 has many causes, and a failure
   // before the server responds may have no code at all. Only their messages say what happened.
   const isExplained = code === 'HF_DB_UNREACHABLE' && !/^(?:08P01|28000|ENETUNREACH)/.test(text)

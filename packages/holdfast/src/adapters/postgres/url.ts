@@ -5,7 +5,7 @@
  *   U1. No error or description contains a part of the password, even if it was not percent-encoded.
  */
 import { type ConnectionOptions, parse } from 'pg-connection-string'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 /** Splits a URL into the scheme with the authority, the path, and the rest. */
 const PARTS = /^([^/?#]*(?:\/\/[^/?#]*)?)([^?#]*)(.*)$/s
@@ -40,7 +40,7 @@ export function parseUrl(url: string): ConnectionOptions {
         fix: 'Check the sslrootcert, sslcert and sslkey parameters, and that the files are mounted.',
       })
     }
-    const needsRoot = error instanceof Error && error.message.includes('sslmode=verify-ca')
+    const needsRoot = isError(error) && error.message.includes('sslmode=verify-ca')
     throw invalidUrlError(needsRoot ? 'With sslmode=verify-ca, also set sslrootcert.' : FORM_FIX)
   }
 }

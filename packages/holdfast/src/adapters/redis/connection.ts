@@ -10,7 +10,7 @@
  */
 import { once } from 'node:events'
 import * as redis from '@redis/client'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 /** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000
@@ -73,7 +73,7 @@ export class RedisConnection {
       if (!this.#client.isReady) await this.#waitUntilReady()
       return await send()
     } catch (error) {
-      const reason = error instanceof Error ? error.message || error.name : String(error)
+      const reason = isError(error) ? error.message || error.name : String(error)
       // Disconnect explicitly (R2), which also rejects the other commands in flight. The socket
       // timeout would not close a stalled connection, because every write counts as activity.
       const shouldDisconnect =

@@ -15,7 +15,7 @@
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 import { formatTimestamp, nodeClock } from '../../base/world/index.ts'
 import { parseCertificates, spiffeIdOf, trustedUntilMs } from './certificate-chain.ts'
 
@@ -172,7 +172,7 @@ export class CertificateFiles {
     try {
       return parse()
     } catch (error) {
-      throw this.#invalid(file, `is invalid: ${error instanceof Error ? error.message : ''}`)
+      throw this.#invalid(file, `is invalid: ${isError(error) ? error.message : ''}`)
     }
   }
 

@@ -26,7 +26,7 @@ import {
   wrapFunctions,
   type WrapOptions,
 } from '../../rpc/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { assert, HoldfastError, isError } from '../../base/errors/index.ts'
 import {
   command,
   type Concurrency,
@@ -217,7 +217,8 @@ async function sendAttempt(
   try {
     return await fetch(input instanceof Request ? input.clone() : input, { ...init, signal })
   } catch (cause) {
-    if (cause instanceof TypeError && !isNetworkError(cause) && !isValidRequest(state)) {
+    const isTypeError = isError(cause) && cause.name === 'TypeError'
+    if (isTypeError && !isNetworkError(cause) && !isValidRequest(state)) {
       state.invalidRequestError = cause
       throw new InvalidRequestError(cause.message, { cause })
     }
@@ -315,7 +316,7 @@ class NoResponseError extends Error {
   readonly mayHaveRedirected: boolean
 
   constructor(cause: unknown, mayHaveRedirected: boolean) {
-    super(cause instanceof Error ? cause.message : String(cause), { cause })
+    super(isError(cause) ? cause.message : String(cause), { cause })
     this.mayHaveRedirected = mayHaveRedirected
   }
 }

@@ -7,6 +7,7 @@
  *   E2. `message` says what happened and `fix` says how to fix it. Neither contains a secret or a
  *       stack trace.
  */
+import { isError } from './is-error.ts'
 import { catalog } from './catalog.ts'
 import type { Code, Effect } from './code.ts'
 
@@ -102,7 +103,7 @@ const CAUSE_DEPTH_MAX = 8
 /** Returns the first `HoldfastError` among an error and its causes. */
 export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
   let error = thrown
-  for (let depth = 0; depth < CAUSE_DEPTH_MAX && error instanceof Error; depth += 1) {
+  for (let depth = 0; depth < CAUSE_DEPTH_MAX && isError(error); depth += 1) {
     if (isHoldfastError(error)) break
     error = error.cause
   }

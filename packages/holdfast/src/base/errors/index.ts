@@ -16,3 +16,4 @@ export {
   type RetryHint,
 } from './error.ts'
 export { escapeLines, escapeText } from './escape.ts'
+export { isError } from './is-error.ts'

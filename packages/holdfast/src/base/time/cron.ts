@@ -13,7 +13,7 @@
  *   N2. The work to find the most recent slots grows with the logarithm of the period searched.
  */
 import { Cron, CronPattern } from 'croner'
-import { assert, HoldfastError } from '../errors/index.ts'
+import { assert, HoldfastError, isError } from '../errors/index.ts'
 import { toDate } from '../world/index.ts'
 import { TimeZone } from './time-zone.ts'
 
@@ -120,7 +120,7 @@ function parse(where: string, expression: string): CronPattern {
   try {
     return new CronPattern(expression)
   } catch (error) {
-    throw invalid(error instanceof Error ? error.message.replace('CronPattern: ', '') : 'unknown')
+    throw invalid(isError(error) ? error.message.replace('CronPattern: ', '') : 'unknown')
   }
 }
 

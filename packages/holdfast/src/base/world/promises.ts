@@ -1,6 +1,7 @@
 /**
  * What running a workflow's function needs from the event loop. Neither function lets a timer or I/O run.
  */
+import { isError } from '../errors/index.ts'
 
 /** Resolves when no microtask is left. A tick that a microtask has queued runs only then. */
 export async function drainMicrotasks(): Promise<void> {
@@ -19,8 +20,7 @@ export function rejectionWatcher(
   let isListening = false
   const listener = (error: unknown): void => {
     const handler = findHandler()
-    if (handler?.(error) === true)
-      process.emitWarning(error instanceof Error ? error : String(error))
+    if (handler?.(error) === true) process.emitWarning(isError(error) ? error : String(error))
     if (handler !== undefined || process.listenerCount('unhandledRejection') > 1) return
     process.off('unhandledRejection', listener)
     isListening = false

@@ -5,7 +5,7 @@
  *   K1. A check passes only on evidence. One that cannot finish is unknown.
  *   K2. Only the text of a `HoldfastError` is reported, because other errors may quote a secret.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isError, isHoldfastError } from '../../base/errors/index.ts'
 import { nodeTimers } from '../../base/world/index.ts'
 
 /** What a check found. For an unknown result, `fix` says how to find out. */
@@ -38,7 +38,7 @@ export const unknown = (detail: string, fix: string): Verdict => ({
 /** Converts an error to a verdict (K2). */
 export function fromError(error: unknown, status: 'fail' | 'unknown'): Verdict {
   if (isHoldfastError(error)) return { status, detail: error.detail, fix: error.fix }
-  const name = error instanceof Error ? error.name : 'an error'
+  const name = isError(error) ? error.name : 'an error'
   return { status, detail: `the check ended with ${name}`, fix: 'Run the command again.' }
 }
 

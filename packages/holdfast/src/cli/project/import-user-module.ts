@@ -9,7 +9,7 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { importOptional } from '../../adapters/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 import { findUserLocation } from '../../telemetry/index.ts'
 
 type Exports = Readonly<Record<string, unknown>>
@@ -23,7 +23,7 @@ export async function importUserModule(file: string): Promise<Exports> {
   try {
     return await load(file)
   } catch (cause) {
-    const location = cause instanceof Error ? findUserLocation(cause.stack) : undefined
+    const location = isError(cause) ? findUserLocation(cause.stack) : undefined
     const where = location === undefined ? '' : ` (${location})`
     if (cause instanceof HoldfastError) {
       const { code, detail, fix } = cause

@@ -12,7 +12,12 @@
  * Source: Kleppmann, How to do distributed locking (2016).
  */
 import { inFrameworkSchema, STALE_TOKEN_SQLSTATE, type Statement } from '../index.ts'
-import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/index.ts'
+import {
+  HoldfastError,
+  InvalidTokenError,
+  isError,
+  isHoldfastError,
+} from '../../base/errors/index.ts'
 import type { LeaderLease, SqlExecutor } from '../../model/index.ts'
 import { sqlTag } from '../statement-tags.ts'
 
@@ -124,7 +129,7 @@ async function rejectStale<T>(result: Promise<T>, detail: string): Promise<T> {
     return await result
   } catch (cause) {
     let error = cause
-    for (let depth = 0; depth < CAUSE_DEPTH_MAX && error instanceof Error; depth += 1) {
+    for (let depth = 0; depth < CAUSE_DEPTH_MAX && isError(error); depth += 1) {
       // Prisma has its own error codes, and reports the SQLSTATE only in the message.
       const isStale =
         isHoldfastError(error, 'HF_LEASE_LOST') ||

@@ -1,7 +1,7 @@
 /**
  * Builds the error for a statement of a migration that the server rejected.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 import { NO_TRANSACTION, type Step } from './migration-plan.ts'
 
@@ -50,7 +50,7 @@ export function migrationFailedError(
   const lineNumber = `${before}${within.join('')}`.split('\n').length
   const line = position === undefined && step === undefined ? '' : `, line ${lineNumber}`
   const sqlState = code === undefined ? '' : ` (SQLSTATE ${code})`
-  const description = message ?? (error instanceof Error ? error.message : String(error))
+  const description = message ?? (isError(error) ? error.message : String(error))
   const fix = fixFor(migration, code ?? '', description, step)
   return new HoldfastError('HF_MIGRATION_FAILED', {
     detail: `${fileNameOf(migration)}${line}: ${description}${sqlState}`,
@@ -99,7 +99,7 @@ function schemaFixFor(sql: string, code: string, message: string): string | unde
  * has no parameters, so it reveals nothing that is not already in the file.
  */
 function parseServerError(cause: unknown): { message?: string; code?: string; position?: number } {
-  if (!(cause instanceof Error)) return {}
+  if (!isError(cause)) return {}
   const code: unknown = Reflect.get(cause, 'code')
   const position = Number(Reflect.get(cause, 'position'))
   return {

@@ -7,7 +7,7 @@
  *   R2. No event starts after the response, or behind an unfinished one with its key.
  *   R3. A producer that is not part of the system learns only the class of an error, and not its message.
  */
-import { catalog, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { catalog, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import { describeError, toStoredText } from '../../execution/background/index.ts'
@@ -138,7 +138,7 @@ export function toFailure(error: unknown): HoldfastError {
 /** Wraps what the application's code has thrown. */
 export function createHandlerError(cause: unknown): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', {
-    detail: cause instanceof Error ? cause.name : `it threw a ${typeof cause}`,
+    detail: isError(cause) ? cause.name : `it threw a ${typeof cause}`,
     cause,
   })
 }

@@ -9,7 +9,7 @@
  *       After a failed probe, it is an outage.
  *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { adjustBacklog, type Ending, type StoredEvent } from '../../execution/outbox/index.ts'
 import {
@@ -335,7 +335,7 @@ export class EdgeSender {
 function toResult(error: unknown, isAttributable: boolean): Result {
   if (!isAttributable) return { kind: 'unknown', error }
   if (isHoldfastError(error)) return { kind: isWaiting(error) ? 'later' : 'failed', error }
-  const detail = error instanceof Error ? error.name : typeof error
+  const detail = isError(error) ? error.name : typeof error
   return { kind: 'failed', error: new HoldfastError('HF_EVENT_UNDELIVERED', { detail }) }
 }
 

@@ -3,7 +3,7 @@
  * that has only a status code.
  */
 import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { catalog, type Code, isHoldfastError } from '../../base/errors/index.ts'
+import { catalog, type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Random } from '../../base/world/index.ts'
 import { isTurnedAway } from '../../rpc/index.ts'
 
@@ -82,6 +82,6 @@ export function backoffMs(failures: number, random: Random): number {
 export function formatFailure(failure: unknown): string {
   const text = isHoldfastError(failure)
     ? `${failure.code}: ${failure.detail}`
-    : `HF_EVENT_UNDELIVERED: ${failure instanceof Error ? failure.name : typeof failure}`
+    : `HF_EVENT_UNDELIVERED: ${isError(failure) ? failure.name : typeof failure}`
   return text.slice(0, ERROR_LENGTH_MAX).toWellFormed()
 }

@@ -5,7 +5,7 @@
  * for the credential is not enough. Only the error's class, code and stack frames are kept.
  */
 import { findDatabaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 
 const WITHHELD = 'Its message is withheld because it may contain a credential'
 
@@ -21,7 +21,7 @@ export function redactError(error: unknown): HoldfastError {
     })
   }
   const cause = new Error(WITHHELD)
-  if (error instanceof Error) {
+  if (isError(error)) {
     const { stack = '', message } = error
     const frames = stack
       .replace(message, '')

@@ -2,7 +2,13 @@
  * Validates the application's values that background work stores, and reads them back.
  */
 import { hash } from 'node:crypto'
-import { type Code, escapeText, HoldfastError, InvalidTokenError } from '../../base/errors/index.ts'
+import {
+  type Code,
+  escapeText,
+  HoldfastError,
+  InvalidTokenError,
+  isError,
+} from '../../base/errors/index.ts'
 import {
   assertKnownOptions,
   describeIssues,
@@ -149,7 +155,7 @@ export function describeError(error: unknown): string {
 function summarizeError(error: unknown, depth: number): string {
   try {
     if (error instanceof HoldfastError) return `${error.code}: ${error.message}`
-    if (!(error instanceof Error)) {
+    if (!isError(error)) {
       const message: unknown = Object(error).message ?? error
       const isText = typeof message === 'string' && message !== ''
       return isText ? redactText(message) : `a value of type ${typeof error}`

@@ -10,7 +10,7 @@
  *   W4. The statements of a script are sent one by one, because Citus forwards the whole text of a
  *       query for many kinds of DDL.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 import {
   type Connection,
   type ConnectionPool,
@@ -159,7 +159,7 @@ function splitIntoStatements(script: Statement): Sent[] {
 
 /** Makes an error's position refer to the whole script, and adds the hint with which Citus explains its limits. */
 function explainInScript(error: unknown, failed: Sent | undefined): unknown {
-  if (failed?.before === undefined || !(error instanceof Error)) return error
+  if (failed?.before === undefined || !isError(error)) return error
   // PostgreSQL counts characters from 1.
   const { position = 1, hint } = Object(error)
   return Object.assign(error, {

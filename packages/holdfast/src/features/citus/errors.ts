@@ -4,6 +4,7 @@
  * Citus uses internal_error for lost connections and for SQL that it does not support, and forwards only
  * the text of a worker's error. This is therefore the one place that reads the message of an error.
  */
+import { isError } from '../../base/errors/index.ts'
 
 /** The routine that forwards a worker's error. */
 const FORWARDED = 'ReportResultError'
@@ -16,7 +17,7 @@ const LOST_CONNECTION = /^$|^SSL |^could not (?:send|receive) data|\bconnection\
 
 /** Changes a driver's error in place, and returns it. */
 export function normalizeError(error: unknown): unknown {
-  if (!(error instanceof Error)) return error
+  if (!isError(error)) return error
   const { code = '', routine = '', where = '' } = Object(error)
   if (routine === FORWARDED && code.startsWith('23'))
     return Object.assign(error, findNames(error.message))

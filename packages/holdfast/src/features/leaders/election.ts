@@ -12,7 +12,7 @@
  *   C3. A process whose term has ended competes again, after the others have had a turn.
  */
 import { pause } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isError } from '../../base/errors/index.ts'
 import type { LeaderLease } from '../../model/index.ts'
 import { uuid, type World } from '../../base/world/index.ts'
 import { HeldLeases, type LeaseChange, leaseNameOf } from '../../db/leases/index.ts'
@@ -216,5 +216,5 @@ class ActiveTerm implements Term {
 /** True if the error only reports that the signal has aborted. */
 export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
   if (!signal.aborted) return false
-  return error === signal.reason || (error instanceof Error && error.cause === signal.reason)
+  return error === signal.reason || (isError(error) && error.cause === signal.reason)
 }

@@ -8,7 +8,7 @@
  *       key of the original call, and from that of an earlier repair of the same record.
  */
 import { hash } from 'node:crypto'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Reconciliation } from '../../model/index.ts'
 import type { ComparisonCalls } from './calls.ts'
 import { toDifference } from './judge.ts'
@@ -27,7 +27,7 @@ const DETAIL_LENGTH_MAX = 500
 /** Returns a short description of an error. Only Holdfast's messages are known to hold no data. */
 export function describeError(error: unknown): string {
   if (isHoldfastError(error)) return `${error.code}: ${error.detail}`.slice(0, DETAIL_LENGTH_MAX)
-  const name = error instanceof Error ? error.name : 'an error'
+  const name = isError(error) ? error.name : 'an error'
   return `a call or one of the reconciliation's functions threw ${name}. See the service's log`
 }
 

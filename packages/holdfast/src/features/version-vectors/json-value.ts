@@ -10,7 +10,7 @@ export const DEPTH_MAX = 64
 export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === null || prototype === Object.prototype
+  return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
 /** Returns true if JSON preserves the value. A property that is `undefined` counts as absent. */

@@ -5,6 +5,7 @@
  * `Stored` states the same rule for the compiler.
  */
 import { types } from 'node:util'
+import { isError } from '../../base/errors/index.ts'
 import { toDate } from '../../base/world/index.ts'
 import { isPlainObject } from './shape.ts'
 
@@ -81,11 +82,6 @@ function unwrap(value: unknown, key: string): unknown {
   if (types.isBoxedPrimitive(value)) return value.valueOf()
   const toJSON: unknown = Reflect.get(value, 'toJSON')
   return typeof toJSON === 'function' ? toJSON.call(value, key) : value
-}
-
-/** A `DOMException`, such as the reason of an aborted signal, is not a native error on Node.js 22. */
-function isError(value: object): boolean {
-  return types.isNativeError(value) || Reflect.get(value, Symbol.toStringTag) === 'DOMException'
 }
 
 /** True for a container, a stream or a promise, and for an instance that has only private state. */

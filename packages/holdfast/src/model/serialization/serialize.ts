@@ -16,6 +16,7 @@
  * Rejected alternatives: ADR 0030.
  */
 import { isDeepStrictEqual, types } from 'node:util'
+import { isError } from '../../base/errors/index.ts'
 import type { Issue, Schema } from '../index.ts'
 import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
@@ -176,7 +177,7 @@ function attempt(run: () => unknown): Captured {
         isFromSchema: cause.reason === 'schema',
       }
     if (cause instanceof TooComplexError) return { issues: cause.issues }
-    const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
+    const kind = isError(cause) ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
   }
 }

@@ -8,6 +8,7 @@
  *       because its message may contain sensitive data.
  *   V3. A value reaches its schema only if that has a bounded cost (`validation-cost.ts`).
  */
+import { isError } from '../../base/errors/index.ts'
 import type { Issue, Schema, SchemaResult } from '../index.ts'
 import { restoreDates } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
@@ -76,7 +77,7 @@ function parse<Output>(
 
 function resultOfError(cause: unknown): ValidationResult<never> {
   if (cause instanceof TooComplexError) return { issues: cause.issues }
-  const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
+  const kind = isError(cause) ? cause.name : `a ${typeof cause}`
   return { issues: [{ message: `the schema threw ${kind}` }], cause }
 }
 

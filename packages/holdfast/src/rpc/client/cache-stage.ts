@@ -23,6 +23,7 @@
  * response depends on, such as the tenant whose credentials the call carries.
  */
 import { types } from 'node:util'
+import { toDate } from '../../base/world/index.ts'
 import { assert, unreachable } from '../../base/errors/index.ts'
 import { deepFreeze } from '../../model/index.ts'
 import { ResponseCache, type InFlightRequest, type StaleValue } from '../../policy/index.ts'
@@ -305,7 +306,7 @@ const dateFreeValues = new WeakSet<object>()
 
 /** Freezing does not protect a `Date`, so each caller gets its own copies (F3). */
 function withOwnDates(value: unknown): unknown {
-  if (types.isDate(value)) return structuredClone(value)
+  if (types.isDate(value)) return toDate(value.getTime())
   if (!(Array.isArray(value) || isPlainObject(value)) || dateFreeValues.has(value)) return value
   // Mark the value before visiting its fields, so that the recursion ends if it contains itself.
   dateFreeValues.add(value)

@@ -14,7 +14,7 @@
  *   W3. The return value is validated against the contract like any other response.
  */
 import { Deadline } from '../../base/time/index.ts'
-import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { escapeText, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Refusal } from '../../model/index.ts'
 import { redactMessage, runInContext } from '../../telemetry/index.ts'
 import { type TimedSignal, withDeadline } from '../../base/world/index.ts'
@@ -216,10 +216,9 @@ const CAUSES_MAX = 5
  * failed".
  */
 function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error).slice(0, MESSAGE_CHARS_MAX)
+  if (!isError(error)) return String(error).slice(0, MESSAGE_CHARS_MAX)
   let root = error
-  for (let depth = 0; root.cause instanceof Error && depth < CAUSES_MAX; depth += 1)
-    root = root.cause
+  for (let depth = 0; isError(root.cause) && depth < CAUSES_MAX; depth += 1) root = root.cause
   // If all addresses of a host fail, the `AggregateError` has a code but no message.
   const suffix =
     root === error ? '' : `: ${redactMessage(root) || String(Reflect.get(root, 'code'))}`

@@ -5,7 +5,7 @@
  * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on
  * the error and marks its own response too, so the mark reaches every service in the call chain.
  */
-import { type Code, isHoldfastError } from '../../base/errors/index.ts'
+import { type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
 import { Refused } from '../../model/index.ts'
 import { header } from './headers.ts'
 
@@ -60,7 +60,7 @@ export function shouldMarkAsInputFault(thrown: unknown): boolean {
 
 function hasCause(thrown: unknown, matches: (error: Error) => boolean): boolean {
   let error = thrown
-  for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth += 1) {
+  for (let depth = 0; depth < CAUSES_MAX && isError(error); depth += 1) {
     if (matches(error)) return true
     error = error.cause
   }

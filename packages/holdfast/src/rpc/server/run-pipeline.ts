@@ -18,7 +18,7 @@
  *   P4. A request gets one response, even if the inner stages produce another after an early
  *       response.
  */
-import { assert } from '../../base/errors/index.ts'
+import { assert, isError } from '../../base/errors/index.ts'
 import type { Clock } from '../../base/world/index.ts'
 import type {
   ServerContext,
@@ -122,7 +122,7 @@ class ServerPipelineRun implements Continuation {
       this.#resolvers,
       this.#earlyResponseIndex,
     )
-    if (result instanceof Error) earlyRun.#unwindWithError(result)
+    if (isError(result)) earlyRun.#unwindWithError(result)
     else earlyRun.#unwind(result)
   }
 

@@ -2,7 +2,7 @@
  * Tests that use the test kit, for any test runner.
  */
 import assert from 'node:assert/strict'
-import { job, override, workflow } from 'holdfast'
+import { command, contract, job, override, service, sql, system, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { booking, sendReceipt, vendor } from './jobs'
@@ -39,6 +39,17 @@ export function defineTests(test: (name: string, run: () => Promise<void>) => un
       { name: 'canceled a' },
       { name: 'receipt flaky 1970' },
     ])
+  })
+
+  test("a service's handler gets dates of the test's own realm", async () => {
+    const isDate = command({ input: z.object({ at: z.date() }), output: z.boolean() })
+    const clock = contract('clock', { isDate })
+    const handlers = { isDate: ({ input }: { input: { at: Date } }) => input.at instanceof Date }
+    await using app = await startTestSystem(
+      system('app', { services: [service(clock, sql(), { handlers })] }),
+    )
+
+    assert.equal(await app.client(clock).isDate({ at: new Date() }), true)
   })
 
   test('the test kit finds a step that changes an outer variable', async () => {

@@ -15,6 +15,7 @@
  */
 import { AssertionError } from 'node:assert'
 import { inspect } from 'node:util'
+import { isError } from 'holdfast/internal'
 import type { ReadState, Stub } from '../../../stubs/index.ts'
 import type { RunningStubs } from '../../cluster/external-stub.ts'
 import { type ExecutionContext, runAs } from '../../kernel/current-process.ts'
@@ -223,7 +224,7 @@ function createCheckContext({ servers, stubs }: CheckSources, readSet: ReadSet):
       return server.peek(text, params)
     } catch (error) {
       // Capture the stack here, where it still includes the user's line that ran the query.
-      if (error instanceof Error) Error.captureStackTrace(error)
+      if (isError(error)) Error.captureStackTrace(error)
       throw error
     }
   }
@@ -280,7 +281,7 @@ export async function runCheck(
  */
 function describeCheckError(error: unknown): string {
   if (error instanceof AssertionError && error.generatedMessage) return describeComparison(error)
-  const isAssertion = error instanceof Error && error.name === 'AssertionError'
+  const isAssertion = isError(error) && error.name === 'AssertionError'
   return isAssertion ? firstLine(error.message) : describeErrorWithLocation(error)
 }
 

@@ -5,7 +5,7 @@
  * Most runs have faults, and a TypeError is a bug regardless. The exception is an unexpected
  * response from an external service, which only certain faults can explain.
  */
-import { catalog, type Code, type HoldfastError, isHoldfastError } from 'holdfast/internal'
+import { catalog, type Code, type HoldfastError, isError, isHoldfastError } from 'holdfast/internal'
 import { isInjected } from '../../database/sql-error.ts'
 import type { FaultKind } from '../../kernel/faults/fault.ts'
 
@@ -39,7 +39,7 @@ export interface RunState {
 export function causeChain(error: unknown): readonly unknown[] {
   const chain = [error]
   let last = error
-  while (last instanceof Error && last.cause !== undefined && chain.length < CAUSES_MAX) {
+  while (isError(last) && last.cause !== undefined && chain.length < CAUSES_MAX) {
     last = last.cause
     chain.push(last)
   }
@@ -87,7 +87,7 @@ function isBug({ code, edge }: HoldfastError, chain: readonly unknown[]): boolea
 export function isFetchFailure(chain: readonly unknown[]): boolean {
   return chain.some(
     (error) =>
-      error instanceof Error &&
+      isError(error) &&
       (error.message === 'fetch failed' || /^(?:Abort|Timeout)Error$/.test(error.name)),
   )
 }
@@ -97,5 +97,5 @@ export function isFetchFailure(chain: readonly unknown[]): boolean {
  */
 export function isDeliberate(error: unknown): boolean {
   const notDeliberate = /^(?:(?:Type|Reference|Range|Syntax|URI|Assertion|Holdfast)Error|Refused)$/
-  return error instanceof Error && !notDeliberate.test(error.name)
+  return isError(error) && !notDeliberate.test(error.name)
 }

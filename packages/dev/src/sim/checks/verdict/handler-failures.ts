@@ -11,6 +11,7 @@
  */
 import { inspect } from 'node:util'
 import {
+  isError,
   isHoldfastError,
   type System,
   currentContext,
@@ -202,7 +203,7 @@ function describeErrors(chain: readonly unknown[]): string {
 function describeError(error: unknown): string {
   const text = isHoldfastError(error)
     ? `${error.code}: ${error.detail}`
-    : error instanceof Error
+    : isError(error)
       ? `${error.name}: ${error.message}`
       : `threw ${inspect(error, { breakLength: Infinity })}`
   return firstLine(text).slice(0, MESSAGE_CHARS_MAX)

@@ -5,6 +5,7 @@
  * statement. An invalid response has no line at all, and is reported at the definition of its handler.
  */
 import {
+  isError,
   jobOperation,
   leaderOperation,
   projectionOperation,
@@ -24,7 +25,7 @@ export function findSourceLine(
   system: System,
   operation: string,
 ): string | undefined {
-  const errors = chain.filter((each) => each instanceof Error).toReversed()
+  const errors = chain.filter((each) => isError(each)).toReversed()
   const line = findOwnLine([...errors.flatMap(findStatementStacks), ...errors])
   if (line !== undefined) return line
   const handler = indexHandlers(system).get(operation)

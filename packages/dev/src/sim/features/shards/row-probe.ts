@@ -14,7 +14,7 @@
  *
  * Row-level security and triggers were rejected (ADR 0063).
  */
-import type { BucketTable } from 'holdfast/internal'
+import { type BucketTable, isError } from 'holdfast/internal'
 import { execute, type QueryRunner, WOULD_BLOCK } from '../../database/execute.ts'
 import { readSequenceValues, rewindSequences } from '../../database/sequences.ts'
 import type { StatementContext } from '../../database/transaction-state.ts'
@@ -106,7 +106,7 @@ function describeOutcome(
 }
 
 function describeError(error: unknown): string | undefined {
-  const code = error instanceof Error && 'code' in error ? String(error.code) : ''
+  const code = isError(error) && 'code' in error ? String(error.code) : ''
   return error === WOULD_BLOCK || CONFLICT.test(code) ? undefined : `error ${code}`
 }
 

@@ -7,6 +7,7 @@
 import { EventEmitter } from 'node:events'
 import fs from 'node:fs'
 import { promisify } from 'node:util'
+import { isError } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
 import { IO_DURATION_MS, reportIfPipe } from '../patch/deterministic-io.ts'
 import { isReadOnly } from '../patch/forbidden-apis.ts'
@@ -88,7 +89,7 @@ function callSync(
     try {
       return callOnDisk(disk, { name, real, nowMs }, args)
     } catch (error) {
-      if (error instanceof Error) error.message = disk.hideRoot(error.message)
+      if (isError(error)) error.message = disk.hideRoot(error.message)
       throw error
     }
   })

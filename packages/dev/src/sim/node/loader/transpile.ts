@@ -12,6 +12,7 @@ import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import type { Options } from '@swc/core'
 import { initSync, parse } from 'es-module-lexer'
+import { isError } from 'holdfast/internal'
 import { readCached, writeCached } from '../disk-cache.ts'
 import { isTypeScript } from './resolve.ts'
 import { findProjectConfig, type ProjectConfig } from './tsconfig.ts'
@@ -204,7 +205,7 @@ function findImports(source: string): ReturnType<typeof parse>[0] {
 
 /** SWC reports a drawing of the source. The first line of the result has what a report needs. */
 function toSyntaxError(error: unknown, path: string): SyntaxError {
-  const text = error instanceof Error ? error.message : String(error)
+  const text = isError(error) ? error.message : String(error)
   const reason = /^\s*[x×] (.+)$/m.exec(text)?.[1] ?? text.trim()
   const line = /,-\[.*:(\d+):\d+\]/.exec(text)?.[1] ?? '1'
   const result = new SyntaxError(`${reason}\n${text}`)

@@ -12,7 +12,7 @@
  *   H3. A failure has the error code that it has in Node.js, because clients retry by code.
  */
 import { STATUS_CODES } from 'node:http'
-import { isHoldfastError, type WireResponse } from 'holdfast/internal'
+import { isError, isHoldfastError, type WireResponse } from 'holdfast/internal'
 import { hostsOf } from '../../network/hosts.ts'
 import type { Incarnation } from '../../kernel/process.ts'
 import {
@@ -110,11 +110,11 @@ export function listHeaders(method: string, response: WireResponse): readonly [s
 
 /** Converts a failure of the simulated network to the error of a real socket (H3). */
 export function toSystemError(error: unknown): Error {
-  if (!isHoldfastError(error)) return error instanceof Error ? error : new Error(String(error))
+  if (!isHoldfastError(error)) return isError(error) ? error : new Error(String(error))
   const detail = `(${error.message})`
   if (error.effect !== 'none') return createSystemError('read', 'ECONNRESET', detail)
   const { cause } = error
-  return cause instanceof Error && 'code' in cause && cause.code === 'ENOTFOUND'
+  return isError(cause) && 'code' in cause && cause.code === 'ENOTFOUND'
     ? createSystemError('getaddrinfo', 'ENOTFOUND', detail)
     : createSystemError('connect', 'ECONNREFUSED', detail)
 }

@@ -9,6 +9,7 @@
 import {
   createGateway,
   type Environment,
+  isError,
   type ServiceHost,
   type System,
   type TelemetryEvent,
@@ -288,8 +289,8 @@ export class InteractiveRun {
 
   /** Records the application's own error if there is one, and otherwise the description. */
   #fail(description: string, error?: unknown): void {
-    if (error instanceof Error) addStatementStack(error)
-    this.#failure ??= error instanceof Error ? error : new Error(description)
+    if (isError(error)) addStatementStack(error)
+    this.#failure ??= isError(error) ? error : new Error(description)
   }
 
   /** Runs `work` outside any process, while simulated time passes. */

@@ -4,7 +4,13 @@
 import { confineToTenant } from '../../../execution/auth/index.ts'
 import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
 import { findDatabaseError, type Transaction } from '../../../db/index.ts'
-import { assert, type Code, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import {
+  assert,
+  type Code,
+  HoldfastError,
+  isError,
+  isHoldfastError,
+} from '../../../base/errors/index.ts'
 import { type Projection, projectionLabel } from '../../../model/index.ts'
 import { decodeEvent, type EventRow, type StoredEvent } from '../streams/index.ts'
 import { createLogger } from '../../../telemetry/index.ts'
@@ -94,6 +100,6 @@ function describeEvents([first, ...others]: readonly EventRow[]): string {
 function describeCause(cause: unknown): string {
   const known = isHoldfastError(cause, 'HF_STREAM_UNREADABLE') ? cause : findDatabaseError(cause)
   if (known !== undefined) return `${known.code}: ${known.detail}`
-  const kind = cause instanceof Error && /^\w{1,64}$/.test(cause.name) ? cause.name : typeof cause
+  const kind = isError(cause) && /^\w{1,64}$/.test(cause.name) ? cause.name : typeof cause
   return `apply threw ${kind}`
 }

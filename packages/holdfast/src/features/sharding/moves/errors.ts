@@ -1,7 +1,7 @@
 /**
  * The ways in which a move or one of its steps ends early.
  */
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
 
 /** Ends a step that no retry can complete. The move is reverted, with the message as its `error`. */
 export class MoveAborted extends Error {}
@@ -17,7 +17,7 @@ export function refusal(detail: string): HoldfastError {
 /** Describes an error for the operator. */
 export function describeError(error: unknown): string {
   if (isHoldfastError(error, 'HF_SHARD_MISMATCH')) return `${error.detail}. ${error.fix}`
-  if (!isHoldfastError(error)) return error instanceof Error ? error.message : String(error)
+  if (!isHoldfastError(error)) return isError(error) ? error.message : String(error)
   const described = `${error.code}: ${error.detail}`
   // The detail omits a message that can quote a value, but an operator cannot see the cause.
   const message = error.code === 'HF_DB_STATEMENT_FAILED' ? driverMessageOf(error) : ''
@@ -26,7 +26,7 @@ export function describeError(error: unknown): string {
 
 /** Returns PostgreSQL's own message for a database error, without its DETAIL. */
 export function driverMessageOf(error: unknown): string {
-  if (!isHoldfastError(error)) return error instanceof Error ? error.message : String(error)
+  if (!isHoldfastError(error)) return isError(error) ? error.message : String(error)
   return error.cause === undefined ? error.detail : driverMessageOf(error.cause)
 }
 

@@ -12,7 +12,7 @@
  *       one per call.
  *   K5. No error contains credentials, or anything that a source threw other than a `HoldfastError`.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
 import {
   type CredentialsSource,
   describeUnknownOption,
@@ -147,7 +147,7 @@ async function invoke(
   } catch (error) {
     if (signal.aborted) throw unavailable(`there was no result within ${deadlineMs} ms`)
     if (isHoldfastError(error)) throw unavailable(error.detail)
-    throw unavailable(`the function threw ${error instanceof Error ? error.name : 'a value'}`)
+    throw unavailable(`the function threw ${isError(error) ? error.name : 'a value'}`)
   } finally {
     cancelTimer()
   }

@@ -7,7 +7,7 @@
  *   U3. Nothing is written to disk, and only a few chunks are in memory.
  */
 import { createHash, type Hash } from 'node:crypto'
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
+import { assert, HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
 import type { IncomingRequest } from '../../../base/world/index.ts'
 import type { FormPart, ServiceContext } from '../../../execution/context/index.ts'
 import {
@@ -210,7 +210,7 @@ export class Upload {
       const result = await promise
       return result.done === true ? undefined : result.value
     } catch (cause) {
-      const reason = cause instanceof Error ? excerpt(cause.message) : 'unknown'
+      const reason = isError(cause) ? excerpt(cause.message) : 'unknown'
       throw this.stop(
         isHoldfastError(cause)
           ? cause

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import manifest from '../../../package.json' with { type: 'json' }
-import { rowsOf, sectionsOf } from '../../repository/docs/page.ts'
-import { LIBRARIES } from './versions.ts'
+import manifest from '../../package.json' with { type: 'json' }
+import { rowsOf, sectionsOf } from './docs/page.ts'
+import { VERSIONS } from '../package/environments/versions.ts'
+import { LIBRARIES } from '../package/libraries/versions.ts'
 
 const BROKER_CLIENTS = [
   '@nats-io/jetstream',
@@ -19,4 +20,10 @@ test('the support page lists exactly the versions of libraries that are tested',
     ...Object.entries(LIBRARIES).map(([name, versions]) => [`\`${name}\``, ...versions]),
     ...BROKER_CLIENTS.map((name) => [`\`${name}\``, manifest.devDependencies[name]]),
   ])
+})
+
+test('the support page lists exactly the versions of runtimes and tools that are tested', () => {
+  const section = sectionsOf(readFileSync('docs/reference/support.md', 'utf8')).get('Runtime')
+
+  assert.deepEqual(new Set(section?.match(/\d+\.\d+\.\d+/g)), new Set(Object.values(VERSIONS)))
 })
