@@ -44,21 +44,27 @@ export async function startDatabase(): Promise<AsyncDisposable & { readonly url:
 export async function checkProgram(project: Project, command: string, url: string): Promise<void> {
   const PORT = String(await freePorts(1))
   const origin = `http://127.0.0.1:${PORT}`
-  let output = (): string => ''
+  let latest: Program | undefined
   const until = async (what: string, isTrue: () => Promise<unknown>): Promise<void> => {
     for (const endMs = performance.now() + WAIT_MS_MAX; !(await isTrue()); await sleep(100))
-      assert.ok(performance.now() < endMs, `Timed out while waiting for ${what}:\n${output()}`)
+      assert.ok(
+        performance.now() < endMs,
+        `Timed out while waiting for ${what}:\n${latest?.output()}`,
+      )
   }
   const waitForRow = async (table: string, name: string): Promise<void> =>
     until(name, async () => (await runSql(url, `select from ${table} where name = '${name}'`))[0])
   const start = async (): Promise<Program> => {
     const program = project.start(command, { DATABASE_URL: url, PORT, NODE_ENV: 'production' })
-    output = () => program.output()
+    latest = program
     await until('the port', async () => fetch(origin).catch(() => undefined))
     return program
   }
   const order = async (id: string): Promise<void> =>
-    assert.ok((await fetch(`${origin}/orders/${id}`, { method: 'POST' })).ok, output())
+    assert.ok(
+      (await fetch(`${origin}/orders/${id}`, { method: 'POST' })).ok,
+      latest?.output() ?? '',
+    )
   const orderAndHoldReceipt = async (id: string): Promise<void> => {
     await runSql(url, `insert into held_calls values ('receipt ${id}')`)
     await order(id)
