@@ -327,7 +327,7 @@ for (const [name, { rule, rejects, accepts }] of Object.entries(ruleTests)) {
 
 test('ARCHITECTURE.md lists the layers of both packages, and each of them exists', () => {
   assert.equal(layers.get(`${RUNTIME}/base`), 0)
-  assert.equal(layers.get(`${DEV}/check`), 0)
+  assert.equal(layers.get(`${DEV}/platform`), 0)
   assert.equal(layers.get(`${DEV}/sim/kernel`), 0)
   assert.deepEqual(
     [...layers.keys()].filter((folder) => !existsSync(folder)),

@@ -45,17 +45,17 @@ describe('producers and the worker agree, and `tx` finds the tables', { concurre
           await using pooler = isPooled ? await startPgBouncer([direct], 'transaction') : undefined
           const plain = pooler?.through(direct) ?? direct
           const url = `${plain}?schema=${encodeURIComponent(schema)}&${OTHER_PARAMETERS}`
-          // Version 0.2 connected as if the URL had no schema.
+          // Version 0.2 connected as if the URL had no schema, and recorded none.
           const earlier = wasIgnored ? plain : url
           await (await startGreeter(earlier)).drain()
+          if (wasIgnored) await queryOnce(direct, `update hf.owner set jobs = '{greet}'`)
           await enqueue(url, 'adapter')
           await enqueue(url, 'engine', schema)
 
           await using _ = await startGreeter(url)
 
           await waitForNames(direct, schema, 'adapter engine')
-          // The previous version must still start during a rolling deploy.
-          if (wasIgnored) await (await startGreeter(plain)).drain()
+          if (schema !== 'public') await assert.rejects(startGreeter(plain), /schema/)
           assert.deepEqual(await queryOnce(plain, 'show search_path'), [
             { search_path: '"$user", public' },
           ])
@@ -92,7 +92,7 @@ test('two schemas of one database have separate work, also for the commands', as
 
 test("a second schema does not take over the first one's work, and the error's fix separates them", async () => {
   const url = await createDatabase('test')
-  await (await startGreeter(`${url}?schema=public`)).drain()
+  await (await startGreeter(url)).drain()
   await enqueue(url, 'real', 'public')
 
   await assert.rejects(startGreeter(`${url}?schema=test`), {

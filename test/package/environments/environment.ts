@@ -1,5 +1,5 @@
 /**
- * Installs the shared program of `apps/shared` in a new project, and checks it on a real PostgreSQL server.
+ * Installs the shared program of `apps/program` in a new project, and checks it on a real PostgreSQL server.
  */
 import assert from 'node:assert/strict'
 import { cpSync, readFileSync } from 'node:fs'
@@ -20,9 +20,9 @@ const WAIT_MS_MAX = 120_000
 export const DEV_PACKAGE = `'${ROOT}/holdfast-dev-${VERSION}.tgz'`
 
 /** Creates a project with Holdfast, the shared program and the files of `apps/APP`. Its own programs come first on PATH. */
-export async function install(packages: readonly string[], app = 'shared'): Promise<Project> {
+export async function install(packages: readonly string[], app = 'program'): Promise<Project> {
   const project = emptyProject({ tools: 'node_modules/.bin' })
-  for (const each of new Set(['shared', app]))
+  for (const each of new Set(['program', app]))
     cpSync(join(APPS, each), project.folder, { recursive: true })
   await project.run(`
     echo '{ "allowScripts": { "node": true, "bun": true } }' > package.json
@@ -33,7 +33,7 @@ export async function install(packages: readonly string[], app = 'shared'): Prom
 /** Starts a server that has the program's tables. */
 export async function startDatabase(): Promise<AsyncDisposable & { readonly url: string }> {
   const server = await startPostgres()
-  await runSql(server.url, readFileSync(join(APPS, 'shared/schema.sql'), 'utf8'))
+  await runSql(server.url, readFileSync(join(APPS, 'program/schema.sql'), 'utf8'))
   return { url: server.url, [Symbol.asyncDispose]: () => server.stop() }
 }
 

@@ -193,7 +193,9 @@ function chooseSchema(
     owner !== undefined &&
     (fallback === DEFAULT_SCHEMA || owner.service === WORKER)
   // Prisma's driver adapters keep the default path whatever their `?schema=` is, so that path cannot choose between two values.
-  const isAmbiguous = !hasOwnPath && new Set(matches.map(urlEntryOf)).size > 1
+  const isAmbiguous =
+    !hasOwnPath &&
+    matches.some((each) => each.schema !== fallback && urlEntryOf(each) !== undefined)
   if (
     owners.length === 0
       ? !isMissing || job === ''

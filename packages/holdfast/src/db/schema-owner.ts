@@ -94,7 +94,7 @@ export async function claimSchema(
       await assertNotElsewhere(tx, service, state, isNewCopy(tx, state))
     const added = jobs
       .map(({ name }) => name)
-      .concat(state.urlEntry ?? [])
+      .concat(effectiveUrlEntry(tx.schema, state) ?? [])
       .filter((name) => !owner?.jobs.includes(name))
     if (
       tx.schema !== DEFAULT_SCHEMA &&
@@ -192,12 +192,15 @@ async function verifyOwner(
   })
 }
 
+/** As in Prisma, a URL without the parameter means `public`. Only an owner that version 0.2 has written then has no entry. */
+function effectiveUrlEntry(schema: string, { urlEntry }: SchemaState): string | null {
+  return urlEntry ?? (schema === DEFAULT_SCHEMA ? `${URL_SCHEMA_ENTRY}public` : null)
+}
+
 /** O4. */
-function assertSameUrlSchema(
-  schema: string,
-  owner: Owner,
-  { urlEntry, pathSchema, role }: SchemaState,
-): void {
+function assertSameUrlSchema(schema: string, owner: Owner, state: SchemaState): void {
+  const { pathSchema, role } = state
+  const urlEntry = effectiveUrlEntry(schema, state)
   const recorded = urlEntryOf(owner)
   if (urlEntry === null || recorded === undefined || recorded === urlEntry) return
   const separate =
@@ -205,8 +208,8 @@ function assertSameUrlSchema(
       ? 'give it its own database'
       : `add \`options=-csearch_path=<schema>\` to the URLs of both, and run: create schema ${pathSchema} authorization ${role}`
   throw new HoldfastError('HF_DB_SHARED', {
-    detail: `the schema ${schema} has the work of a database URL with ${recorded}, but this URL has ${urlEntry}`,
-    fix: `If this is another application or environment, ${separate}. If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
+    detail: `the schema ${schema} has the work of a database URL with ${recorded}, but this URL has ${state.urlEntry ?? 'none'}. A URL without that parameter means public`,
+    fix: `All processes of one application need the same parameter. If this is another application or environment, ${separate}. If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
   })
 }
 

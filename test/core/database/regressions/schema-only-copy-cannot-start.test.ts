@@ -205,6 +205,15 @@ describe('an emptied schema', { concurrency: 4 }, () => {
     assert.doesNotMatch(await dumpDatabase(url, '--data-only'), /INSERT/)
   })
 
+  test('a schema with rows that has lost a trigger is refused, because its jobs would never start', async () => {
+    const url = await copyOfWorker()
+    await (await startGreeter(url)).drain()
+
+    await queryOnce(url, 'drop function hf.add_job_turns() cascade')
+
+    await assertRefused(url, /the trigger hf.job.work_\w+ is missing/)
+  })
+
   test('a restore whose first rows have not committed yet is refused', async (t) => {
     const url = await copyOfWorker()
     const restore = new Client({ connectionString: url })

@@ -45,3 +45,10 @@ test('X4: a single client is accepted, because it may be in a manually started t
   assert.doesNotThrow(() => fromPg(client))
   assert.doesNotThrow(() => fromDrizzle(drizzle({ client })))
 })
+
+test("`fromPg` says what to pass in place of an ORM's manager", async () => {
+  // TypeORM's `query` returns the rows, and its type is `any`.
+  const manager = { query: async () => [] as never }
+
+  await assert.rejects(fromPg(manager).query('select 1', []), { fix: /queryRunner/ })
+})

@@ -7,6 +7,7 @@
  *
  * Invariants: X1 to X4 of `external-transaction.ts`.
  */
+import { HoldfastError } from '../../base/errors/index.ts'
 import type { SqlExecutor } from '../../model/index.ts'
 import { DEFAULT_TYPES } from '../postgres/driver-isolation.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
@@ -30,6 +31,12 @@ export function fromPg(client: PgLike): SqlExecutor {
     // The driver's own client also accepts an object in place of the text.
     const query = isDriver ? ({ text, types: DEFAULT_TYPES } as never) : text
     const { rows, rowCount } = await client.query(query, params)
+    if (!Array.isArray(rows))
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail:
+          '`fromPg` needs a `pg` client, but the `query` of this object returns something else',
+        fix: "Pass the ORM's underlying connection. With TypeORM, that is `await manager.queryRunner.connect()`.",
+      })
     return { rows, rowCount: rowCount ?? rows.length }
   })
 }

@@ -48,7 +48,10 @@ export function addWorkflowCommands(parent: Command): void {
         "record an outcome instead of retrying; needs --reason. For a step, 'succeeded' continues the run and 'failed' compensates it. For a step that is being compensated, only 'succeeded' is allowed, and it means that the step has been undone",
       ).choices(['succeeded', 'failed']),
     )
-    .option('--result <json>', 'with --assume succeeded, what the step returns to the function')
+    .option(
+      '--result <json>',
+      'with --assume succeeded, what the step returns; write a Date as {"~date":"…"}',
+    )
     .option('--step <name>', 'with --assume, the step, if several are failing')
     .action(async (name, _id, _folder, options, command: Command) =>
       (await workflows()).runRetry(name, command.args.slice(1), options),

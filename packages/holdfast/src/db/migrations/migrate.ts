@@ -26,7 +26,7 @@ import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'
 import { inspectUnrecorded, reinitialize } from '../emptied-schema.ts'
 import { incompleteRestoreError } from '../restore.ts'
-import { updateManifest } from './schema-manifest.ts'
+import { findMissingTrigger, updateManifest } from './schema-manifest.ts'
 import { qualify } from '../framework-schema.ts'
 import { type Migration, fileNameOf, sortMigrations } from './migration.ts'
 import { findAdoptable } from './migration-adoption.ts'
@@ -177,7 +177,7 @@ export async function migrate(
 /**
  * Returns true if the schema was emptied (`emptied-schema.ts`), and this call has reinitialized it.
  *
- * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
+ * @throws HF_DB_RESTORE_INCOMPLETE (effect none), also if a schema with rows has lost a trigger.
  */
 export async function reinitializeIfEmptied(
   database: Database,
@@ -188,6 +188,9 @@ export async function reinitializeIfEmptied(
     await tx.query(LOCK)
     const found = await reinitialize(tx)
     if (found?.state === 'incomplete') throw incompleteRestoreError(found.reason)
+    const trigger = await findMissingTrigger(tx)
+    if (trigger !== undefined)
+      throw incompleteRestoreError(`the trigger ${tx.schema}.${trigger} is missing`)
     return found !== undefined
   })
 }

@@ -86,6 +86,8 @@ function schemaFixFor(sql: string, code: string, message: string): string | unde
   const isAboutPublic = /for schema public$|"public\.[^"]+" does not exist$/.test(message)
   if (isAboutPublic && /\bpublic"?\./i.test(sql))
     return `The file names the schema public, but the service may have its own. Remove that name, or set \`schemaName: 'public'\` (${SCHEMA_RECIPE}).`
+  if (code === DUPLICATE_SCHEMA && /"hf(?:_\w+)?"/.test(message))
+    return "The file contains Holdfast's own schema. Dump the application's tables with `pg_dump --schema-only --exclude-schema=hf --exclude-schema='hf_*'`."
   const isDenied = code === NOT_PERMITTED && message.includes('for database')
   if ((isDenied && /\bcreate\s+schema\b/i.test(sql)) || code === DUPLICATE_SCHEMA)
     return `Create the schema only if it is missing, in a DO block, because even CREATE SCHEMA IF NOT EXISTS needs a privilege on the database. With Drizzle, do not export the pgSchema (${SCHEMA_RECIPE}). If another tool has already applied the file, record that with \`holdfast migrate --service <name> --baseline <file>\`.`

@@ -36,7 +36,10 @@ const SELECT_OBJECTS = `
   from pg_trigger
   join pg_class on pg_class.oid = tgrelid
   where relnamespace = ${SCHEMA_OID_SQL}
-    and not tgisinternal
+    -- The application may add and remove triggers of its own.
+    and tgfoid in (select oid from pg_proc where pronamespace = relnamespace)
+    -- Only AFTER triggers come from migrations. A distributed database adds and repairs its BEFORE triggers at each start.
+    and tgtype & 2 = 0
   order by name`
 
 const SELECT_BODY = `
@@ -73,6 +76,14 @@ export async function readManifest(
       scope === 'hf' || creates.split(/\s+/).some((name) => objects.includes(name)),
   )
   return { migrations: applied, objects: applied.flatMap(({ creates }) => creates.split(/\s+/)) }
+}
+
+/** Returns a trigger of the manifest that no longer exists. Without it statements still succeed, but work may never start. */
+export async function findMissingTrigger(executor: Executor): Promise<string | undefined> {
+  const triggers = (await readStored(executor))?.objects.filter((name) => name.includes('.'))
+  if (triggers === undefined) return undefined
+  const objects = await listObjects(executor)
+  return triggers.find((name) => !objects.includes(name))
 }
 
 /** Rewrites the manifest if the records have changed and the role can migrate. `tx` must hold the migration lock. */

@@ -1,6 +1,7 @@
 /**
  * Checks the values that a job stores.
  */
+import { types } from 'node:util'
 import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
 
@@ -20,6 +21,10 @@ export async function encodeValue(
   const schema = job[part]
   if (schema !== undefined)
     return (await serializeBounded(schema, value, `the ${part} of '${job.name}'`)).text ?? null
+  if (part === 'result' && (typeof value === 'function' || types.isGeneratorObject(value)))
+    throw invalidValue(
+      `'${job.name}' has returned a function or a generator, which nothing runs. Do its work in \`run\``,
+    )
   // A reused function often returns something that nobody reads, and its work has succeeded.
   if (value === undefined || part === 'result') return null
   throw invalidValue(`'${job.name}' has a ${part} to store, but declares no \`${part}\` schema`)

@@ -28,7 +28,7 @@ import {
   type WorkflowSummary,
 } from './admin.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
-import { encodeResult } from './values.ts'
+import { decodeResult, encodeResult } from './values.ts'
 
 /** The result of each operation. */
 export interface WorkflowResults {
@@ -138,7 +138,7 @@ function readAssumption(call: OperationCall): Assumption | undefined {
     return {
       outcome,
       step,
-      result: json === undefined ? undefined : encodeResult(JSON.parse(json), '--result'),
+      result: json === undefined ? undefined : encodeResult(decodeResult(json), '--result'),
     }
   } catch {
     throw usageError('--result must be JSON of at most 1 MiB')

@@ -372,7 +372,7 @@ function assume(
     throw refuse(
       run,
       `needs the result of step '${name}'`,
-      'Pass it as JSON with `--result`, or `--result null` if the function does not use it.',
+      'Pass it as JSON with `--result`, or `--result null` if the function does not use it. Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
     )
   } else {
     journal.set(entry, { ...ended, output: result ?? '', failure: undefined, mayHaveEffect: true })

@@ -232,7 +232,7 @@ function lenient(_key: string, value: unknown): unknown {
 function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
   const { input } = request.job
   const captured = copy(input, item, 'stored')
-  if (captured.issues === undefined) return writeStored(input, captured.json) ?? 'null'
+  if (captured.issues === undefined) return writeStored(input, captured.json, item) ?? 'null'
   try {
     return JSON.stringify(item, lenient) ?? 'null'
   } catch (cause) {

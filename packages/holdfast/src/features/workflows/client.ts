@@ -26,7 +26,7 @@ import {
   type WorkflowStatus,
   type WorkflowWriter,
 } from '../../model/index.ts'
-import { holdsSecret, jsonOf } from '../../model/serialization/index.ts'
+import { holdsSecret, jsonOf, STORED_UNDEFINED } from '../../model/serialization/index.ts'
 import {
   accountNameOf,
   currentContext,
@@ -367,7 +367,7 @@ async function send(
     throw invalidValue(
       `'${type}' is not a schema in the \`events\` of '${name}'. Emit a declared event instead of sending it`,
     )
-  const { text = 'null' } = await serializeBounded(schema, payload, `the event '${type}'`)
+  const { text = STORED_UNDEFINED } = await serializeBounded(schema, payload, `the event '${type}'`)
   return storeEvent(access, checkIdentifier(id, `the ID of '${name}'`), {
     type,
     payload: text,

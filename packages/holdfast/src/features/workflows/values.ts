@@ -37,7 +37,8 @@ export function decodeResult(text: string | null | undefined): unknown {
 
 function replace(this: unknown, key: string, json: unknown): unknown {
   const value: unknown = Reflect.get(Object(this), key)
-  if (types.isDate(value)) return { '~date': json }
+  if (types.isDate(value))
+    return { '~date': Number.isNaN(value.getTime()) ? null : value.toISOString() }
   if (typeof value === 'bigint') return { '~bigint': String(value) }
   if (typeof json === 'number' && !Number.isFinite(json)) return { '~number': String(json) }
   if (json === undefined && Array.isArray(this)) return { '~undefined': true }

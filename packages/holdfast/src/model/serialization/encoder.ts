@@ -215,7 +215,7 @@ class Encoder {
       return this.#object(shape, value, new Set([...Object.keys(value), ...shape.fields.keys()]))
     }
     if (shape.kind === 'object' && this.#options.isPlainData === true)
-      return this.encode(shape, this.#plainData(value))
+      return this.encode(shape, this.#withDeclaredFields(shape, value))
     const toJSON: unknown = Reflect.get(value, 'toJSON')
     if (this.#options.untypedDates === 'keep' && typeof toJSON === 'function')
       return this.encode(ANY, toJSON.call(value))
@@ -223,6 +223,14 @@ class Encoder {
     throw this.#error(
       `an instance of ${name} would not arrive as one. Convert it to a plain object or a string`,
     )
+  }
+
+  /** Converts an instance to plain data, and adds the declared fields, which may be getters of its class. */
+  #withDeclaredFields(shape: ObjectShape, value: object): unknown {
+    const data = this.#plainData(value)
+    if (!isPlainObject(data)) return data
+    const declared = [...shape.fields.keys()].filter((key) => key in value)
+    return { ...data, ...Object.fromEntries(declared.map((key) => [key, Reflect.get(value, key)])) }
   }
 
   #object(

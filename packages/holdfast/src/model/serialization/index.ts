@@ -17,7 +17,7 @@ export {
   writeStored,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
-export { mayHaveMarks, withoutMarks } from './stored-json.ts'
+export { mayHaveMarks, STORED_UNDEFINED, withoutMarks } from './stored-json.ts'
 export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
 export {
   andThen,

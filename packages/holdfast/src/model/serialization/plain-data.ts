@@ -91,15 +91,17 @@ function hasHiddenContent(value: object, keys: readonly string[]): boolean {
   if (types.isMap(value) || types.isSet(value) || ArrayBuffer.isView(value)) return true
   if (Symbol.asyncIterator in value) return true
   if (keys.length > 0) return false
-  return Symbol.toStringTag in value || Symbol.iterator in value || hasGetter(value)
+  return Symbol.toStringTag in value || Symbol.iterator in value || hasPrivateState(value)
 }
 
 function isThenable(value: object): boolean {
   return typeof Reflect.get(value, 'then') === 'function'
 }
 
-function hasGetter(value: object): boolean {
+/** True if a class of the value has a getter, or a method that reads a private field. */
+function hasPrivateState(value: object): boolean {
   for (let each = Object.getPrototypeOf(value); each !== null; each = Object.getPrototypeOf(each)) {
+    if (String(each.constructor).includes('this.#')) return true
     const properties = Object.entries(Object.getOwnPropertyDescriptors(each))
     if (properties.some(([name, property]) => 'get' in property && name !== '__proto__'))
       return true

@@ -18,7 +18,7 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import { isError } from '../../base/errors/index.ts'
 import type { Issue, Schema } from '../index.ts'
-import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
+import { andThen, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
@@ -101,7 +101,9 @@ function serializeAs(
     return captured.isFromSchema === true ? withHints(captured, value) : captured
   // Written first, because a transform may modify its argument.
   const text: string | undefined =
-    destination === 'stored' ? writeStored(schema, captured.json) : JSON.stringify(captured.json)
+    destination === 'stored'
+      ? writeStored(schema, captured.json, value)
+      : JSON.stringify(captured.json)
   return andThen(validate(schema, captured.json), (verdict) => {
     if (verdict.issues !== undefined) return withHints(verdict, value)
     const whole = { text, parsed: verdict.value }
@@ -111,10 +113,9 @@ function serializeAs(
   })
 }
 
-/** Returns the text of a value that was captured as `stored`. */
-export function writeStored(schema: Schema, data: unknown): string | undefined {
-  const restored = attempt(() => toSchemaInput(schema, data))
-  return writeStoredJson(data, restored.issues === undefined ? restored.json : data)
+/** Returns the text of the `data` that was captured from `original` as `stored`. */
+export function writeStored(schema: Schema, data: unknown, original: unknown): string | undefined {
+  return writeStoredJson(data, shapeOf(schema) === ANY ? data : original)
 }
 
 /** Returns a new copy of the data in stored text, for `validate`. An earlier schema may have written it. */

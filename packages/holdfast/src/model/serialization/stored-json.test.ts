@@ -37,6 +37,13 @@ class Decimal {
   }
 }
 
+class Money {
+  readonly #cents = 1
+  format(): string {
+    return String(this.#cents)
+  }
+}
+
 class Secret {
   readonly #value = 1
   get value(): number {
@@ -76,11 +83,17 @@ test('an invalid date, an absent input, a declared bigint and an instance as a r
     assert.deepEqual(await store(new Entity(), schema), { id: 7n, at })
 })
 
+test('a getter that a loose object declares is stored', async () => {
+  const schema = z.looseObject({ label: z.string().default('') })
+
+  assert.deepEqual(await store(new Entity(), schema), { id: 7n, at, label: '#7' })
+})
+
 test('a value whose content would be lost is rejected with its path', async () => {
   const cycle: unknown[] = []
   cycle.push(cycle)
   const containers = [new Set([1]), runInNewContext('new Map()'), new Uint8Array(1), new Headers()]
-  for (const item of [...containers, /a/, Promise.resolve(), new Secret(), cycle])
+  for (const item of [...containers, /a/, Promise.resolve(), new Secret(), new Money(), cycle])
     await assert.rejects(store({ list: [item] }), /list\.0.*(would lose its content|circular)/)
 })
 
@@ -127,6 +140,7 @@ test('a deploy can add or remove a schema while a value waits', async () => {
 
   assert.deepEqual(await store(value, UNTYPED, typed), value)
   assert.deepEqual(await store(value, typed, UNTYPED), value)
+  assert.deepEqual(await store(at, z.coerce.date(), UNTYPED), at)
   assert.equal(await store(at, UNTYPED, z.iso.datetime()), value.text)
   await assert.rejects(store(NaN, UNTYPED, z.string()), /does not match its schema/)
 })

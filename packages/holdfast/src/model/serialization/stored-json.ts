@@ -23,19 +23,22 @@ import { parseTimestamp, toDate } from '../../base/world/index.ts'
 /** The mark of a timestamp that a schema declares as a date is its `T`. Any other is the last character. */
 const DECLARED_DATE = escapeCharacter('T')
 
+/** The text of `undefined`, for a column that cannot be null. */
+export const STORED_UNDEFINED: string = mark('undefined')
+
 const INVALID_DATE = 'Invalid Date'
 
 /**
  * Returns plain data as text, or `undefined` for `undefined`.
  *
- * @param restored - The same data, with a `Date` for each timestamp that its schema declares as one.
+ * @param original - The value from which a schema's encoder made the data. It has a `Date` where that wrote a timestamp.
  */
-export function writeStoredJson(data: unknown, restored: unknown = data): string | undefined {
-  return data === undefined ? undefined : write(data, restored)
+export function writeStoredJson(data: unknown, original: unknown = data): string | undefined {
+  return data === undefined ? undefined : write(data, original)
 }
 
-function write(data: unknown, restored: unknown): string {
-  if (typeof data === 'string' && types.isDate(restored))
+function write(data: unknown, original: unknown): string {
+  if (typeof data === 'string' && types.isDate(original))
     return JSON.stringify(data).replace('T', DECLARED_DATE)
   if (data === undefined || typeof data === 'bigint') return mark(String(data))
   if (typeof data === 'number' && !Number.isFinite(data)) return mark(String(data))
@@ -43,7 +46,7 @@ function write(data: unknown, restored: unknown): string {
   if (types.isDate(data))
     return mark(Number.isNaN(data.getTime()) ? INVALID_DATE : data.toISOString())
   const writeAt = (key: string | number): string =>
-    write(Reflect.get(data, key), Reflect.get(Object(restored), key))
+    write(Reflect.get(data, key), Reflect.get(Object(original), key))
   if (Array.isArray(data)) return `[${data.map((_, index) => writeAt(index)).join()}]`
   const fields = Object.keys(data).map((key) => `${JSON.stringify(key)}:${writeAt(key)}`)
   return `{${fields.join()}}`

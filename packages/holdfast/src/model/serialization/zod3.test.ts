@@ -52,3 +52,9 @@ test('a key is derived from the same JSON as in version 0.2', () => {
     json: { at: at.toISOString(), secret: 1 },
   })
 })
+
+test('a union of a date and a string accepts both, and gives the string as in version 0.2', async () => {
+  for (const schema of [z.date().or(z.string()), z.string().or(z.date())])
+    for (const value of [at, at.toISOString()])
+      assert.equal(Object(await serialize(schema, value, 'stored')).parsed, at.toISOString())
+})

@@ -11,11 +11,13 @@ import {
   SCALAR,
   scalarOf,
   type Shape,
+  type UnionOption,
   withFallback,
 } from './shape.ts'
 
 interface ZodNode extends Schema {
   readonly _def: Definition
+  safeParse(value: unknown): { readonly success: boolean }
 }
 
 /** Each property exists only for the types that use it. */
@@ -77,7 +79,7 @@ function read(node: ZodNode): Shape {
     }
     case 'ZodUnion':
     case 'ZodDiscriminatedUnion': {
-      const options = def.options.map((each) => ({ shape: shapeOf(each), parse: parserOf(each) }))
+      const options = readOptions(def.options)
       return { kind: 'union', options, isOrdered: true, discriminator: def.discriminator }
     }
     case 'ZodIntersection':
@@ -98,6 +100,18 @@ function read(node: ZodNode): Shape {
       return def.typeName === 'ZodCatch' ? withFallback(inner) : inner
     }
   }
+}
+
+/** If a union takes a timestamp as a string, a date arrives as one. Version 0.2 has started runs that way, and they must replay. */
+function readOptions(nodes: readonly ZodNode[]): readonly UnionOption[] {
+  const takesTimestamp = nodes.some(
+    (each) =>
+      each['_def'].typeName === 'ZodString' && each.safeParse('2000-01-01T00:00:00.000Z').success,
+  )
+  return nodes.map((each) => ({
+    shape: takesTimestamp && each['_def'].typeName === 'ZodDate' ? () => SCALAR : shapeOf(each),
+    parse: parserOf(each),
+  }))
 }
 
 function readLeaf({ typeName, coerce, value, values }: Definition): Shape {

@@ -16,7 +16,7 @@ test('the adapters load', () => {
   expect([typeof jwt, typeof HoldfastModule]).toEqual(['function', 'function'])
 })
 
-test('the application runs its work on PostgreSQL', async () => {
+test('the application runs its work on PostgreSQL, and closes under fake timers', async () => {
   const app = await (await Test.createTestingModule({ imports: [AppModule] }).compile()).init()
 
   await app.get(OrdersController).place('flaky')
@@ -27,7 +27,9 @@ test('the application runs its work on PostgreSQL', async () => {
     { name: 'canceled flaky' },
     { name: 'receipt flaky 2020' },
   ])
+  jest.useFakeTimers({ doNotFake: ['nextTick'] })
   await app.close()
+  jest.useRealTimers()
 })
 
 test("an error of Node.js keeps its message, although it is not an instance of the test's `Error`", async () => {
