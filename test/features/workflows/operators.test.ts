@@ -135,7 +135,17 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
 
     await assert.rejects(retry(rig, 'succeeded'), /needs the result of step 'charge'/)
     assert.match((await assume('--step=reserve', '--result=null')).errors, /no such failing step/)
-    assert.equal((await assume('--step=charge', '--result={"receipt":"r7"}')).code, 0)
+    assert.equal(
+      (
+        await assume(
+          '--step=charge',
+          '--result={"receipt":"r7","at":{"~date":"2030-01-31T12:00:00Z"}}',
+        )
+      ).code,
+      0,
+    )
+    const charge = (await details(rig)).entries.find(({ name }) => name === 'charge')
+    assert.match(charge?.output ?? '', /{"~date":"2030-01-31T12:00:00.000Z"}/)
 
     assert.equal((await rig.until(booking, 't1')).status, 'completed')
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'confirm r7'])

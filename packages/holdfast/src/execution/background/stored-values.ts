@@ -53,6 +53,8 @@ export class StoredValues {
     what: string,
     destination: 'stored' | 'input' = 'stored',
   ): Promise<Serialized> => {
+    if (typeof value === 'function')
+      throw this.invalidValue(`${what} is a function. Pass the data that it returns`)
     const result = await serialize(schema, value, destination)
     if (result.issues !== undefined)
       throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)

@@ -92,6 +92,7 @@ test('a getter that a loose object declares is stored', async () => {
 test('a value whose content would be lost is rejected with its path', async () => {
   const cycle: unknown[] = []
   cycle.push(cycle)
+  await assert.rejects(store(toDate), /is a function/)
   const containers = [new Set([1]), runInNewContext('new Map()'), new Uint8Array(1), new Headers()]
   for (const item of [...containers, /a/, Promise.resolve(), new Secret(), new Money(), cycle])
     await assert.rejects(store({ list: [item] }), /list\.0.*(would lose its content|circular)/)
