@@ -53,7 +53,8 @@ const SDKS = {
 /** Checks the size of a production install, in a project that has PGlite for development. */
 export async function checkSize(): Promise<void> {
   const project = await createProject('-D @electric-sql/pglite', RUNTIME)
-  await project.run('npm ci --no-audit --omit=dev')
+  // `npm ci` has its own cached lists of versions, which can be older than those that the install has used.
+  await project.run('npm ci --no-audit --omit=dev --prefer-offline=false')
 
   const bytes = readdirSync(join(project.folder, 'node_modules'), {
     recursive: true,

@@ -20,7 +20,7 @@ registerHooks({
 /** In the bundle, a comment above each part names its source file. */
 function sourcesOf(url: string): readonly string[] {
   if (!url.includes('/holdfast/dist/')) return /(?<=\/holdfast\/src\/).+/.exec(url) ?? []
-  return readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/#region src\/).+/gm) ?? []
+  return readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/ src\/).+/gm) ?? []
 }
 
 const { z } = await import('zod')
