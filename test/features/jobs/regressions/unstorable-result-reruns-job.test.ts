@@ -47,12 +47,15 @@ for (const [problem, value, schema] of [
 
 test('a job that returns its work as a function is not recorded as completed', async () => {
   const send = job(mail, database, { ...defaults, run: () => sleep as never })
-  const script = async (rig: SimulatedJobs): Promise<void> => {
-    await rig.enqueue([0])
-    await sleep(3_000)
-    assert.equal(await rig.count(`status = 'failed' and error like '%nothing runs%'`), 1)
-  }
-  await simulateJobs(send, script, INVALID)
+  await simulateJobs(
+    send,
+    async (rig) => {
+      await rig.enqueue([0])
+      await sleep(3_000)
+      assert.equal(await rig.count(`status = 'failed' and error like '%nothing runs%'`), 1)
+    },
+    INVALID,
+  )
 })
 
 test('an invalid option of complete fails its job at once', async () => {
