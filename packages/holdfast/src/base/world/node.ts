@@ -29,6 +29,11 @@ export const nodeTimers: Timers = {
   },
 }
 
+/** Waits for real time, even if a test has replaced the global timers. */
+export async function sleepInRealTime(delayMs: number): Promise<void> {
+  await timers.promises.setTimeout(delayMs)
+}
+
 /** Works like `nodeTimers.after`, but does not keep the process alive. */
 export function afterUnref(delayMs: number, run: () => void): () => void {
   const timer = setTimeout(run, delayMs).unref()
