@@ -227,7 +227,11 @@ export class StreamRig implements AsyncDisposable {
   /** Waits until the history has been read and the outbox is empty. */
   async settle(): Promise<void> {
     await this.waitFor('reports', 'select bool_and(completed_at is not null) from hf.follower')
-    await this.waitFor('bank', 'select count(*) = 0 from hf.outbox')
+    // An event whose first attempt fails or is slow moves from the outbox to the work queue.
+    await this.waitFor(
+      'bank',
+      'select not exists (select from hf.outbox union all select from hf.waiting_event)',
+    )
   }
 
   async waitFor(name: Name, condition: string): Promise<void> {
