@@ -10,7 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 export async function importOptional<Module>(specifier: string): Promise<Module> {
   try {
     // The build turns an `import()` into a `require`, unless it has a second argument.
-    return await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier, {})
+    return await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier, { with: {} })
   } catch (error) {
     // Jest has no `import()` unless it runs with an experimental flag.
     if (!String(Object(error).code).startsWith('ERR_VM_DYNAMIC_IMPORT_CALLBACK_MISSING'))

@@ -16,7 +16,7 @@ export function shouldOpenConsole(
 /** Opens the URL. A failure is not reported, because the banner has already printed the URL. */
 export async function openInBrowser(url: string): Promise<void> {
   // The second argument keeps the build from loading this ES module with `require`.
-  const { default: open } = await import('open', {})
+  const { default: open } = await import('open', { with: {} })
   const opener = await open(url).catch(() => undefined)
   opener?.on('error', () => undefined)
 }
