@@ -661,7 +661,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'no system was found',
-    fix: 'Add the path of the file that exports your jobs or your `system(...)` to the command, such as src/jobs.ts or dist/jobs.js.',
+    fix: 'Add the path of the file that exports your jobs or your `system(...)` to the command, such as src/system.ts, src/jobs.ts or dist/jobs.js.',
   },
   HF_SIM_STALLED: {
     effect: 'none',
