@@ -13,7 +13,7 @@ export interface Unchecked<T> extends Schema<T> {
  * have any type. In a job or a workflow, the value arrives as `Stored<T>`.
  *
  * @example
- * const invite = job({ name: 'invite', input: unchecked<User>(), run: ({ input }) => send(input) })
+ * const invite = job({ name: 'invite', input: unchecked<{ at: Date }>(), run: ({ input }) => console.log(input.at) })
  * const rate = query({ input: unchecked<string>(), output: unchecked<number>() })
  */
 export function unchecked<T>(): Unchecked<T> {
