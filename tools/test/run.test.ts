@@ -225,6 +225,10 @@ test('`.ci/run` runs every test file except the cluster test and those that need
   const pathspec = ['*.test.ts', ':!packages/create-holdfast/templates', ':!test/citus']
   const tracked = execFileSync('git', ['ls-files', ...pathspec], { encoding: 'utf8' })
   const covered = new Set(jobsOf('push').map(({ file }) => file))
+  // `npm run test:package` runs the files that this one names.
+  const environments = readFileSync('test/package/environments/run.ts', 'utf8')
+  for (const [, name] of environments.matchAll(/'([\w-]+)'/g))
+    covered.add(`test/package/environments/${name}.test.ts`)
 
   assert.deepEqual(
     tracked
