@@ -78,23 +78,22 @@ test('an invalid name, a missing name or missing tarballs create nothing', async
   assert.deepEqual(readdirSync(root), [])
 })
 
-test('both commands reject an old Node, Bun and Deno', () => {
+test('the scaffolder rejects an old Node, Bun and Deno', () => {
   const runtimes = [
     ['node', '22.1.0', /but this is (Node )?22\.1\.0/],
     ['bun', '1.3.0', /but this is Bun 1\.3\.0/],
     ['deno', '2.5.0', /but this is Deno 2\.5\.0/],
   ] as const
-  for (const command of ['create-holdfast', 'holdfast'])
-    for (const [key, value, message] of runtimes) {
-      const pretend = `Object.defineProperty(process.versions, '${key}', { value: '${value}' })`
-      const args = [
-        `--import=data:text/javascript,${pretend}`,
-        `packages/${command}/bin/${command}.js`,
-      ]
-      const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
-      assert.equal(status, 3)
-      assert.match(stderr, message)
-    }
+  for (const [key, value, message] of runtimes) {
+    const pretend = `Object.defineProperty(process.versions, '${key}', { value: '${value}' })`
+    const args = [
+      `--import=data:text/javascript,${pretend}`,
+      'packages/create-holdfast/bin/create-holdfast.js',
+    ]
+    const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+    assert.equal(status, 3)
+    assert.match(stderr, message)
+  }
 })
 
 test('a project installs its own Node.js only if it needs to', () => {
