@@ -1,0 +1,36 @@
+/**
+ * Names for the pieces of SQL that change how PostgreSQL runs a statement, but not what it returns.
+ *
+ * Tables of pending work are almost always empty, so their statistics are wrong exactly when a
+ * backlog builds up. The hints, together with `planner-settings.ts`, leave the planner only the
+ * plan that the author intended.
+ *
+ * Never use these constants in a migration, whose text must not change.
+ */
+
+/**
+ * Ends a subquery that PostgreSQL must run as it is written, instead of merging it into the query
+ * around it. PostgreSQL never merges a subquery with an `offset`, and this one skips no row.
+ *
+ * - A `lateral` or `exists` subquery stays one index lookup for each outer row. Otherwise it could
+ *   become a join that reads the whole table.
+ * - Each column of the subquery is computed once. Otherwise its expression would be copied to every
+ *   place that uses the column.
+ */
+export const OPTIMIZATION_FENCE = 'offset 0'
+
+/**
+ * A condition that lets a scan of a table of turns use the index in the order of turns.
+ *
+ * It is true for every row. The `_account_order` and `_key_order` indexes (`tables/work.ts`) are
+ * partial indexes with this condition, so PostgreSQL considers them only for scans that repeat it.
+ * A lookup of one account or key omits it and therefore uses the primary key. With the other index,
+ * that lookup would read the turns of all accounts or keys.
+ */
+export const USE_TURN_ORDER_INDEX = 'id > 0'
+
+/**
+ * Returns a condition that filters the rows of a scan but cannot decide which index the scan uses,
+ * because PostgreSQL does not match a comparison inside `is true` to an index.
+ */
+export const withoutIndex = (condition: string): string => `(${condition}) is true`
