@@ -29,6 +29,20 @@ export const OPTIMIZATION_FENCE = 'offset 0'
  */
 export const USE_TURN_ORDER_INDEX = 'id > 0'
 
+/** Like `USE_TURN_ORDER_INDEX`, for the purge of starts. A lookup of one scope omits it. */
+export const USE_START_EXPIRY_INDEX = 'count > 0'
+
+/** Like `USE_TURN_ORDER_INDEX`, for the purge of circuit breakers. A lookup of one scope omits it. */
+export const USE_BREAKER_EXPIRY_INDEX = 'failures > 0'
+
+/**
+ * A condition that lets a scan whose status comes from a join use the partial `_timer` index.
+ * PostgreSQL does not know that status when it plans, and this proves that the index has the rows.
+ * It is written with `or`, because an `in` list would itself become a condition of the index scan.
+ */
+export const USE_TIMER_INDEX =
+  "(status = 'scheduled' or status = 'blocked' or status = 'running' or status = 'parked')"
+
 /**
  * Returns a condition that filters the rows of a scan but cannot decide which index the scan uses,
  * because PostgreSQL does not match a comparison inside `is true` to an index.

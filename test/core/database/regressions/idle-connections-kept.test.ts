@@ -36,7 +36,7 @@ async function createUrls(): Promise<ShopUrls> {
 }
 
 const isProbe = (text: string): boolean =>
-  ['hf.outbox', 'hf.job ', 'hf.job_schedule'].every((table) => text.includes(table))
+  [/hf\.outbox/, /hf\.job\s/, /hf\.job_schedule/].every((table) => table.test(text))
 
 /** Waits for a probe on behalf of the relay, the job worker and the scheduler. */
 async function waitUntilAsleep({ orders: url }: ShopUrls): Promise<void> {

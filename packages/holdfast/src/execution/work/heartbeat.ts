@@ -9,23 +9,28 @@ import type { Lease, QueueDefinition, WorkAttempt } from './kind.ts'
 import { select } from './poll.ts'
 import { LEASE_MS, renewSql } from './transitions.ts'
 
+/** The interval of the loop while attempts run. */
 const TICK_MS = 1_000
+/** The interval without attempts. A new attempt wakes the loop. */
 const IDLE_MS = 60_000
+/** The age at which a lease is renewed. An attempt that ends sooner needs no renewal. */
 const RENEW_AFTER_MS = 1_500
 const TIMEOUT = { timeoutMs: 3_000 }
 
 /** A lease that has not been confirmed for this long is about to expire. */
 export const UNCONFIRMED_MS_MAX: number = LEASE_MS - 500
 
+/** An attempt whose lease this worker holds. */
 interface Held {
   readonly attempt: WorkAttempt
   readonly queue: QueueDefinition
-  /** A monotonic time before the last renewal. */
+  /** The monotonic time at which the claim or the last successful renewal was sent. */
   confirmedMs: number
+  /** Cancels the timer, set after a failed renewal, that interrupts the attempt as `unconfirmed`. */
   cancelExpiry?: () => void
 }
 
-/** The workers on one database share the connection. */
+/** The heartbeat's connection to each database. This process's workers of all kinds share it. */
 const connections = new WeakMap<Database, { dedicated: Database | undefined; users: number }>()
 
 /** The heartbeat of one worker. */
@@ -36,6 +41,7 @@ export class LeaseKeeper {
   readonly #loop: BackgroundLoop
   #dedicated: Database | undefined
   #isIdle = true
+  /** True if the next step renews every lease, however recent, to find cancellations. */
   #isUrgent = false
 
   constructor(context: ServiceContext, table: string) {
@@ -102,7 +108,10 @@ export class LeaseKeeper {
     return this.#isIdle ? IDLE_MS : TICK_MS
   }
 
-  /** An attempt follows its bucket, unless it would exceed the new shard's part of a limit. */
+  /**
+   * Renews a lease on the shard to which its bucket has moved. With `concurrency.max`, the attempt
+   * is also handed over, because the new shard may already be running its whole part of that limit.
+   */
   async #renewMoved(held: Held): Promise<void> {
     const { attempt, queue } = held
     if (queue.concurrency.max !== undefined) attempt.interrupt('handover')
@@ -111,7 +120,10 @@ export class LeaseKeeper {
     await this.#renew(database, [held])
   }
 
-  /** Returns the attempts whose buckets the database does not own. */
+  /**
+   * Renews leases, and interrupts the attempts that are canceled or have lost theirs. Returns the
+   * attempts whose buckets the database does not own.
+   */
   async #renew(database: Database, due: readonly Held[]): Promise<readonly Held[]> {
     const { clock, timers } = this.#context.world
     const sentMs = clock.monotonicMs()
@@ -128,7 +140,8 @@ export class LeaseKeeper {
       if (state === 'held' || state === 'canceled') held.confirmedMs = sentMs
       if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
       const leftMs = Math.max(0, held.confirmedMs + UNCONFIRMED_MS_MAX - clock.monotonicMs())
-      // No other worker can open an embedded database.
+      // The renewal has failed, so the attempt is interrupted just before another worker can take
+      // its item. That is unnecessary on an embedded database, which no other worker can open.
       if (state === undefined && !database.exclusive)
         held.cancelExpiry = timers.after(leftMs, () => held.attempt.interrupt('unconfirmed'))
     }
@@ -139,7 +152,53 @@ export class LeaseKeeper {
 /** `elsewhere` means that the database does not own the item's bucket. */
 type LeaseState = 'held' | 'canceled' | 'lost' | 'elsewhere'
 
-const IS_LEASED = `name = lease.name and tenant = lease.tenant and id = lease.id and owner = lease.owner`
+/** True for the item of the row `lease`, as long as the same claim owns it. */
+const IS_LEASED = `name = lease.name
+  and tenant = lease.tenant
+  and id = lease.id
+  and owner = lease.owner`
+
+/** Selects a `LeaseState` for each `Lease` in `$1`, which is a JSON list. */
+const heartbeatSql = (table: string): string => `
+  -- The given leases, numbered so that the result has the same order.
+  with lease as materialized (
+    select *
+    from rows from (
+      json_to_recordset($1::text::json) as (name text, tenant text, id uuid, owner text, progress text, bucket int)
+    ) with ordinality
+  ),
+
+  -- Extend each lease and save its progress. A locked item is skipped, but is still reported as
+  -- held: the lock usually belongs to its own attempt, and no poll can take a locked item.
+  renewed as (
+    update hf.${table} as item
+    set ${renewSql('item')},
+      progress = coalesce(lease.progress::jsonb, item.progress)
+    from
+      lease,
+      lateral (
+        select ctid
+        from hf.${table}
+        where ${IS_LEASED}
+        for no key update skip locked
+      ) as locked
+    where item.ctid = locked.ctid
+      and ${isHeldSql('item.bucket')}
+  )
+  select
+    case
+      when not ${isOwnedSql()} then 'elsewhere'
+      else coalesce(
+        (
+          select case when is_canceled then 'canceled' else 'held' end
+          from hf.${table}
+          where ${IS_LEASED}
+        ),
+        'lost'
+      )
+    end as state
+  from lease
+  order by ordinality`
 
 /** Returns the state of each lease. It waits for no row lock, so one item cannot cost the others their leases. */
 export async function renew(
@@ -147,20 +206,9 @@ export async function renew(
   table: string,
   leases: readonly Lease[],
 ): Promise<LeaseState[]> {
-  const text = `
-    with lease as materialized (
-      select * from rows from (json_to_recordset($1::text::json) as (name text, tenant text, id uuid, owner text, progress text, bucket int))
-      with ordinality),
-    renewed as (
-      update hf.${table} as item set ${renewSql('item')}, progress = coalesce(lease.progress::jsonb, item.progress)
-      from lease, lateral (select ctid from hf.${table} where ${IS_LEASED} for no key update skip locked) as locked
-      where item.ctid = locked.ctid and ${isHeldSql('item.bucket')})
-    select case when not ${isOwnedSql()} then 'elsewhere' else coalesce(
-      (select case when is_canceled then 'canceled' else 'held' end from hf.${table} where ${IS_LEASED}), 'lost') end as state
-    from lease order by ordinality`
   const rows = await select<{ state: LeaseState }>(
     { queryAll: (statements) => database.queryAll(statements, TIMEOUT) },
-    text,
+    heartbeatSql(table),
     JSON.stringify(leases),
   )
   return rows.map(({ state }) => state)

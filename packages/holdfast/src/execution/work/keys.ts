@@ -7,13 +7,19 @@
 import { type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
 import type { QueueDefinition } from './kind.ts'
 
-/** A process that is paused while it holds the lock of a queue delays other claims for about this long. */
+/**
+ * The timeout of a transaction that locks a queue. A process that freezes while it holds the lock
+ * delays other claims for about this long.
+ */
 export const LOCK_TIMEOUT = { timeoutMs: 3_000 }
 
 /** Bounds the lanes that one wakeup readies, if many users wait for one key. */
 const WOKEN_MAX = 16
 
-/** Returns the statement that serializes the claims of a queue with shared limits. */
+/**
+ * Returns the statement that serializes the claims of a queue with shared limits. The advisory lock
+ * is identified by the table and by the name of the queue (`$1`).
+ */
 export function lockStatement(table: string, name: string): Statement {
   return {
     text: `select pg_advisory_xact_lock('hf.${table}'::regclass::oid::int, hashtext($1))`,
@@ -21,15 +27,39 @@ export function lockStatement(table: string, name: string): Statement {
   }
 }
 
-/** Ends a statement whose query `given` has scopes, and makes their postponed turns due, in a shuffled order. */
+/**
+ * Returns the end of a statement that wakes keys: it makes their postponed turns due now. The
+ * statement must begin with a common table expression `given`, which has a column `scope`.
+ */
 const wakeSql = (table: string): string => `
+  -- Move the postponed turns of each scope to the present, beginning with the lowest rank.
   woken as (
-    update hf.${table}_key_turn set turn_at = clock_timestamp(), held_by = null where ctid = any(array(
-      select location from given, lateral (select ctid as location from hf.${table}_key_turn where held_by = given.scope and turn_at > now()
-        order by rank, turn_at limit ${WOKEN_MAX} for update skip locked) as held))
-    returning name, account, rank, turn_at)
+    update hf.${table}_key_turn
+    set turn_at = clock_timestamp(),
+      held_by = null
+    where ctid = any(array(
+      select row_address
+      from
+        given,
+        lateral (
+          select ctid as row_address
+          from hf.${table}_key_turn
+          where held_by = given.scope
+            and turn_at > now()
+          order by rank, turn_at
+          limit ${WOKEN_MAX}
+          for update skip locked
+        ) as held
+    ))
+    returning name, account, rank, turn_at
+  )
+
+  -- Give their accounts turns through which a worker reaches them. All get the same time, and the
+  -- hash shuffles them, so that the same account does not always get a key that several share.
   insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
-  select name, account, rank, turn_at, max(turn_at) over () from woken order by hashtext(account || extract(epoch from turn_at))`
+  select name, account, rank, turn_at, max(turn_at) over ()
+  from woken
+  order by hashtext(account || extract(epoch from turn_at))`
 
 /** The attempts with one key that have ended. */
 export interface KeyOutcomes {
@@ -39,14 +69,39 @@ export interface KeyOutcomes {
   readonly failures: number
 }
 
+/**
+ * - `$1`: the list of `KeyOutcomes`, as JSON.
+ * - `$2`: the cooldown in milliseconds, or 0 if the queue has no circuit breaker.
+ */
 const recordSql = (table: string): string => `
-  with given as materialized (select * from json_to_recordset($1::text::json) as given(scope text, "hasSucceeded" boolean, failures int)),
-  closed as (delete from hf.${table}_breaker where scope = any(array(select scope from given where "hasSucceeded" and failures = 0))),
+  -- The keys whose attempts have ended.
+  with given as materialized (
+    select *
+    from json_to_recordset($1::text::json) as given(scope text, "hasSucceeded" boolean, failures int)
+  ),
+
+  -- Close the breakers of the keys that have succeeded and not failed since.
+  closed as (
+    delete from hf.${table}_breaker
+    where scope = any(array(select scope from given where "hasSucceeded" and failures = 0))
+  ),
+
+  -- Count the failures and begin a new cooldown. After a success, the count starts from zero.
   failed as (
     insert into hf.${table}_breaker as breaker (scope, failures, retry_at, expires_at)
-    select scope, failures, ${inMs('$2')}, ${inMs('$2')} + interval '1 day' from given where failures > 0 and $2 > 0
-    on conflict (scope) do update set retry_at = excluded.retry_at, expires_at = excluded.expires_at,
-      failures = excluded.failures + (select case when "hasSucceeded" then 0 else breaker.failures end from given where scope = breaker.scope)),
+    select scope, failures, ${inMs('$2')}, ${inMs('$2')} + interval '1 day'
+    from given
+    where failures > 0
+      and $2 > 0
+    on conflict (scope) do update
+    set retry_at = excluded.retry_at,
+      expires_at = excluded.expires_at,
+      failures = excluded.failures + (
+        select case when "hasSucceeded" then 0 else breaker.failures end
+        from given
+        where scope = breaker.scope
+      )
+  ),
   ${wakeSql(table)}`
 
 /** Updates the circuit breakers of keys, and wakes the keys. @throws HF_DB_* */
@@ -58,7 +113,8 @@ export async function recordOutcomes(
 ): Promise<void> {
   const params = [JSON.stringify(outcomes), breaker?.cooldownMs ?? 0]
   await queryByIndex(
-    // A claim that still saw these items running must postpone their keys before this wakes them.
+    // A concurrent claim may have seen these items running, and be about to postpone their keys.
+    // The lock makes the wakeup wait for that claim, so that it finds the postponed turns.
     {
       queryAll: (statements) =>
         database.queryAll([lockStatement(table, name), ...statements], LOCK_TIMEOUT),
@@ -74,15 +130,30 @@ export function setRateStatement(
   rate: { readonly max: number; readonly perMs: number } | null,
   declaredMs: number,
 ): Statement {
+  // $1 is the scope, $2 the period in milliseconds that applies from now on, and $3 the maximum.
   const change =
     rate === null
       ? `delete from hf.${table}_rate where scope = $1`
-      : `insert into hf.${table}_rate (scope, max, per_ms) values ($1, $3::int, $2::float8)
-       on conflict (scope) do update set max = excluded.max, per_ms = excluded.per_ms, bucket = excluded.bucket`
-  // Without the earlier starts, a longer period would begin with a burst.
+      : `insert into hf.${table}_rate (scope, max, per_ms)
+         values ($1, $3::int, $2::float8)
+         on conflict (scope) do update
+         set max = excluded.max, per_ms = excluded.per_ms, bucket = excluded.bucket`
   const text = `
-    with given as (select $1::text as scope), changed as (${change}),
-    extended as (update hf.${table}_start set expires_at = expires_at + ($2::float8 - window_ms) * interval '1 millisecond', window_ms = $2
-      where scope = $1 and window_ms < $2::float8), ${wakeSql(table)}`
+    -- The scope to wake, because its new rate may let items start.
+    with given as (select $1::text as scope),
+
+    -- Store or remove the rate.
+    changed as (${change}),
+
+    -- If the period has grown, make the recent starts count for all of it. Otherwise they would
+    -- expire early, and the longer period would begin with a burst.
+    extended as (
+      update hf.${table}_start
+      set expires_at = expires_at + ($2::float8 - window_ms) * interval '1 millisecond',
+        window_ms = $2
+      where scope = $1
+        and window_ms < $2::float8
+    ),
+    ${wakeSql(table)}`
   return { text, params: rate === null ? [scope, declaredMs] : [scope, rate.perMs, rate.max] }
 }

@@ -1,6 +1,9 @@
 /**
  * Divides the free slots of a worker among lanes, within the limits of a queue. It does no I/O.
  *
+ * A slot is the capacity of one worker to run one item of the queue. A key is held back while its
+ * concurrency limit, its rate or its circuit breaker lets no more of its items start.
+ *
  * Invariants:
  *   M1. No limit is exceeded, given the usage.
  *   M2. Each slot goes to the account that runs the fewest items, and then to the one whose turn is first.
@@ -17,7 +20,10 @@ import type { AccountTurn, Lane } from './turns.ts'
 
 const ACCOUNT_RATIO = 0.75
 
-/** How soon a worker looks for a place that another instance has freed but not taken. */
+/**
+ * How soon a worker checks a full limit again. It is not told when an item ends on another
+ * instance, and that instance may not start a new one.
+ */
 export const RECHECK_MS = 1_000
 
 /** A key that is held back is looked at this often, because a deploy can change its limits. */
@@ -26,9 +32,12 @@ const HOLD_MS_MAX = 60_000
 /** The limits of a queue on one database. `Infinity` means none. */
 export interface Limits {
   readonly name: string
+  /** `concurrency.perInstance`. */
   readonly slots: number
+  /** The most items that may run on all instances together. */
   readonly running: number
   readonly runningPerKey: number
+  /** The most items that may start in one window of the rate. */
   readonly starts: number
   readonly startsPerKey: number
   /** The failures in a row that open a key's circuit breaker. */
@@ -110,7 +119,10 @@ export interface Offer {
   readonly slots: number
   readonly accounts: readonly (AccountTurn & {
     readonly slots: number
-    /** True if the account cannot start anything, and no end of an item in this worker changes that. */
+    /**
+     * True if the account may start nothing and runs nothing here. No end of an item will give it
+     * room, so its turn is postponed.
+     */
     readonly isPaused: boolean
   })[]
 }
@@ -118,9 +130,10 @@ export interface Offer {
 /** The turns that a claim takes. */
 export interface Allotment {
   readonly lanes: readonly (Lane & {
+    /** The number of items to claim. It is 0 if the turn is only postponed. */
     readonly share: number
     readonly scope: string
-    /** Set if its key is held back once it has its share. */
+    /** The time of its next turn, if its key is held back once `share` items have started. */
     readonly heldUntilMs: number | undefined
   })[]
   readonly accounts: readonly (Pick<AccountTurn, 'account' | 'turnAt'> & {
@@ -147,13 +160,9 @@ export function allot(limits: Limits, offer: Offer, usage: Usage): Allotment {
     const lanes = account.lanes.filter(
       ({ lane, key }) => key.room > 0 && !(hasSuspect && isolationMs(lane.rank) > 0),
     )
-    const next = lanes.find(({ share }) => share === lanes.at(-1)?.share)
-    // The slot may belong to a key further back, or to a lower priority once the held keys are out of the way.
-    const hasHeld = account.lanes.some(({ key }) => key.heldUntilMs !== undefined)
-    const mayBeUnread = account.turn.hasMoreLanes
-      ? next?.share !== 0
-      : hasHeld && next === undefined
-    if (mayBeUnread && offer.mayWait) break
+    const next = firstLaneWithFewestSlots(lanes)
+    // Leave the slot free if it may belong to a lane that was not read. The worker then reads again.
+    if (offer.mayWait && mayUnreadLaneBeNext(account, next)) break
     if (next === undefined) {
       open = open.filter((each) => each !== account)
       continue
@@ -168,6 +177,21 @@ export function allot(limits: Limits, offer: Offer, usage: Usage): Allotment {
   return { ...toTurns(accounts), retryInMs }
 }
 
+/** Lanes get their slots in order, one in each round, so the last lane always has the fewest. */
+function firstLaneWithFewestSlots(lanes: readonly CandidateLane[]): CandidateLane | undefined {
+  const fewest = lanes.at(-1)?.share
+  return lanes.find(({ share }) => share === fewest)
+}
+
+/** True if a lane that is not on the page may precede `next`, which is the best one on the page. */
+function mayUnreadLaneBeNext(account: Candidate, next: CandidateLane | undefined): boolean {
+  // The page has only the first lanes of this rank. None gets a second slot before the rest get one.
+  if (account.turn.hasMoreLanes) return next?.share !== 0
+  // The page has only one rank. The next rank is read once the claim has postponed the held keys.
+  return next === undefined && account.lanes.some(({ key }) => key.heldUntilMs !== undefined)
+}
+
+/** What the limits per key allow for one scope. */
 interface KeyRoom {
   readonly scope: string
   /** How many more items may start. */
@@ -178,11 +202,19 @@ interface KeyRoom {
   readonly fullUntilMs: number | undefined
 }
 
+/** A lane, with the number of slots that it has been given so far. */
+interface CandidateLane {
+  readonly lane: Lane
+  readonly key: KeyRoom
+  share: number
+}
+
+/** An account. `running` includes the slots that it has been given, and it may get `slots` more. */
 interface Candidate {
   readonly turn: Offer['accounts'][number]
   running: number
   slots: number
-  readonly lanes: readonly { readonly lane: Lane; readonly key: KeyRoom; share: number }[]
+  readonly lanes: readonly CandidateLane[]
 }
 
 function toCandidates(
@@ -195,7 +227,8 @@ function toCandidates(
   const byScope = Map.groupBy(waitsForEnds(limits) ? usage.running : [], (each) =>
     scopeOf(limits.name, each),
   )
-  // Users without a tenant share their keys.
+  // Lanes with one scope share one `KeyRoom`. They can belong to different accounts, because users
+  // without a tenant share their keys.
   const keys = new Map<string, KeyRoom>()
   return offer.accounts.map((turn) => {
     const running = byAccount.get(turn.account)?.length ?? 0
@@ -220,7 +253,8 @@ function roomOf(limits: Limits, { nowMs, scopes }: Usage, scope: string, running
   } = scopes.get(scope) ?? {}
   const isOpen = failures >= limits.failuresPerKey
   const places = (isOpen ? 1 : limits.runningPerKey) - running
-  // Whole seconds let all lanes of a key return together, so that their priorities decide.
+  // The time is rounded to whole seconds, so that all lanes of a key become due together. Their
+  // priorities then decide which is served, and not the order in which they were postponed.
   const recheckMs = (Math.ceil(nowMs / RECHECK_MS) + 1) * RECHECK_MS
   const untilMs = Math.max(
     isOpen ? retryAtMs : 0,
@@ -236,7 +270,7 @@ function roomOf(limits: Limits, { nowMs, scopes }: Usage, scope: string, running
   }
 }
 
-/** An account that is passed over has its part of the slots already, so it goes to the end of the line too. */
+/** Lists the lanes and the accounts whose turns the claim replaces. All others keep their rows. */
 function toTurns(candidates: readonly Candidate[]): Omit<Allotment, 'retryInMs'> {
   const lastServed = candidates.findLastIndex(({ lanes }) => lanes.some(({ share }) => share > 0))
   const lanes = candidates
@@ -252,7 +286,9 @@ function toTurns(candidates: readonly Candidate[]): Omit<Allotment, 'retryInMs'>
     if (turn.isPaused) return [{ account, turnAt, delayMs: RECHECK_MS }]
     if (used.has(account) || turn.lanes.length === 0)
       return [{ account, turnAt, delayMs: undefined }]
+    // It was passed over because it runs items already, so it goes to the end of the line too.
     if (running > 0 && index < lastServed) return [{ account, turnAt, delayMs: 0 }]
+    // It keeps its place, but its turns are merged, so that later scans read fewer rows.
     return turn.hasDuplicates ? [{ account, turnAt, delayMs: undefined }] : []
   })
   return { lanes, accounts }

@@ -2,8 +2,8 @@
  * Measures each queue, reading a bounded number of rows. It includes the names that this release
  * does not declare, because no worker may be left to run or report their items.
  *
- * No index orders a queue by age. The age is the highest among the heads of its first lanes, the
- * lanes whose turn is next, and its overdue timers and leases.
+ * No index orders a queue by age, so the age of its oldest item is estimated from three samples: the
+ * first lanes in the order of the index, the lanes whose turn is next, and the earliest timer and lease.
  */
 import {
   type Database,
@@ -12,6 +12,7 @@ import {
   queryWithRelaySettings,
   RANK_SQL,
   STUCK_AFTER_SQL,
+  USE_TURN_ORDER_INDEX,
 } from '../../db/index.ts'
 import type { QueueDefinition } from './kind.ts'
 import { SCOPE_SQL } from './limits.ts'
@@ -39,56 +40,150 @@ export const breakerThresholds = (queues: Queues): string =>
 
 /** Returns the SQL for the end of the cooldown of an item's key. It is null unless the breaker is open. */
 export const cooldownEndSql = (table: string, thresholds: string): string =>
-  `(select retry_at from hf.${table}_breaker where scope = ${SCOPE_SQL} and failures >= (${thresholds}::text::jsonb ->> name)::int)`
+  `(
+  select retry_at
+  from hf.${table}_breaker
+  where scope = ${SCOPE_SQL}
+    and failures >= (${thresholds}::text::jsonb ->> name)::int
+)`
 
 /** True if an item's setbacks span `STUCK_AFTER_SQL`, or began that long ago and a breaker holds it back. */
-export const isStuckSql = (table: string, thresholds: string): string => `(${MAY_BE_STUCK_SQL} and
-  (setback_at - retrying_since >= ${STUCK_AFTER_SQL} or retrying_since <= now() - ${STUCK_AFTER_SQL} and ${cooldownEndSql(table, thresholds)} is not null))`
+export const isStuckSql = (table: string, thresholds: string): string => `(
+  ${MAY_BE_STUCK_SQL}
+  and (
+    setback_at - retrying_since >= ${STUCK_AFTER_SQL}
+    or retrying_since <= now() - ${STUCK_AFTER_SQL} and ${cooldownEndSql(table, thresholds)} is not null
+  )
+)`
 
-/** Lower than the `COUNT_MAX` of other measurements, because it applies to each name and status. */
+/**
+ * The most rows that one count reads. It is lower than the `COUNT_MAX` of other measurements,
+ * because it applies to each name and status.
+ */
 const ROWS_MAX = 1_000
 const LANES_MAX = 200
 const NAMES_MAX = 500
 
+/** The columns that identify a lane, in the order of the index of ready items. */
 const LANE = `account, ${RANK_SQL}, key`
 
-const scanSql = (table: string, status: string, limit: number, condition = 'true'): string => `
-  (select ${LANE}, wake_at from hf.${table} where name = queue and status = '${status}' and ${condition} and ${isOwnedSql()}
-   order by ${status === 'ready' ? `${LANE}, wake_at` : 'wake_at'} limit ${limit})`
+/** Selects the first items with a status and the name `queue`, in the order of that status's index. */
+const scanSql = (table: string, status: string, limit: number, condition = 'true'): string => `(
+  select ${LANE}, wake_at
+  from hf.${table}
+  where name = queue
+    and status = '${status}'
+    and ${condition}
+    and ${isOwnedSql()}
+  order by ${status === 'ready' ? `${LANE}, wake_at` : 'wake_at'}
+  limit ${limit}
+)`
 
+const countSql = (table: string, status: string): string =>
+  `(select count(*)::int from ${scanSql(table, status, ROWS_MAX)} as found) as ${status}`
+
+/** Selects when the oldest item became ready, among the first lanes in the order of the index. */
 const oldestHeadSql = (table: string): string => `
+  -- The first item of each lane. A step skips to the next key, or else rank, or else account.
   with recursive lane(account, rank, key, wake_at, position) as (
-    select *, 1 from ${scanSql(table, 'ready', 1)} as head
+    select *, 1
+    from ${scanSql(table, 'ready', 1)} as head
     union all
-    select head.*, position + 1 from lane, lateral (
-      ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} = lane.rank and key > lane.key`)}
-      union all ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} > lane.rank`)}
-      union all ${scanSql(table, 'ready', 1, 'account > lane.account')} limit 1) as head
-    where position < ${LANES_MAX})
-  select min(wake_at) from lane`
+    select head.*, position + 1
+    from
+      lane,
+      lateral (
+        ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} = lane.rank and key > lane.key`)}
+        union all
+        ${scanSql(table, 'ready', 1, `account = lane.account and ${RANK_SQL} > lane.rank`)}
+        union all
+        ${scanSql(table, 'ready', 1, 'account > lane.account')}
+        limit 1
+      ) as head
+    where position < ${LANES_MAX}
+  )
+  select min(wake_at)
+  from lane`
 
+const IN_LANE = `(${LANE}) = (lane.account, lane.rank, lane.key) and wake_at >= lane.from_at`
+
+/** Selects when the oldest item became ready, among the lanes whose turn is next. */
 const oldestNextSql = (table: string): string => `
-  select min(wake_at) from (select * from hf.${table}_account_turn where name = queue and id > 0 order by turn_at limit ${LANES_MAX}) as next,
-    lateral (select * from hf.${table}_key_turn where (name, account, rank) = (queue, next.account, next.rank)
-      and turn_at >= next.from_at and id > 0 order by turn_at limit 1) as lane,
-    lateral ${scanSql(table, 'ready', 1, `(${LANE}) = (lane.account, lane.rank, lane.key) and wake_at >= lane.from_at`)} as head`
+  select min(wake_at)
+  from
+    -- The first turns of accounts, the first lane of each, and the first item of that lane.
+    (
+      select *
+      from hf.${table}_account_turn
+      where name = queue
+        and ${USE_TURN_ORDER_INDEX}
+      order by turn_at
+      limit ${LANES_MAX}
+    ) as next,
+    lateral (
+      select *
+      from hf.${table}_key_turn
+      where (name, account, rank) = (queue, next.account, next.rank)
+        and turn_at >= next.from_at
+        and ${USE_TURN_ORDER_INDEX}
+      order by turn_at
+      limit 1
+    ) as lane,
+    lateral ${scanSql(table, 'ready', 1, IN_LANE)} as head`
 
+/** Counts the stuck items among those whose setbacks span the longest time, and selects the latest error. */
+const stuckSql = (table: string): string => `
+  select
+    count(*)::int as stuck,
+    (array_agg(error order by error is null, setback_at desc))[1] as "lastError"
+  from (
+    select *
+    from hf.${table}
+    where name = queue
+      and ${MAY_BE_STUCK_SQL}
+      and ${isOwnedSql()}
+    order by setback_at - retrying_since desc, retrying_since
+    limit ${ROWS_MAX}
+  ) as item
+  where ${isStuckSql(table, '$2')}`
+
+/**
+ * Selects the `QueueCounts` of each name.
+ *
+ * - `$1`: the declared names.
+ * - `$2`: their `breakerThresholds`.
+ */
 const measureSql = (table: string): string => `
+  -- The names in the table. Each step finds the next one with a single lookup in the primary key.
   with recursive stored(queue, position) as (
-    select min(name), 1 from hf.${table}
+    select min(name), 1
+    from hf.${table}
     union all
-    select (select min(name) from hf.${table} where name > queue), position + 1 from stored
-    where queue is not null and position < ${NAMES_MAX})
-  select queue as name, queue = any($1::text[]) as "isDeclared", stuck, "lastError",
-    ${WORK_STATES.map((status) => `(select count(*)::int from ${scanSql(table, status, ROWS_MAX)} as found) as ${status}`).join(', ')},
-    (extract(epoch from now() - least(now(), (${oldestHeadSql(table)}),
+    select (select min(name) from hf.${table} where name > queue), position + 1
+    from stored
+    where queue is not null
+      and position < ${NAMES_MAX}
+  )
+  select
+    queue as name,
+    queue = any($1::text[]) as "isDeclared",
+    stuck,
+    "lastError",
+    ${WORK_STATES.map((status) => countSql(table, status)).join(', ')},
+    (extract(epoch from now() - least(
+      now(),
+      (${oldestHeadSql(table)}),
       (${oldestNextSql(table)}),
       (select wake_at from ${scanSql(table, 'scheduled', 1)} as timer),
-      (select wake_at from ${scanSql(table, 'running', 1)} as lease))) * 1000)::float8 as "ageMs"
-  from (select queue from stored where queue is not null union select unnest($1::text[])) as queues,
-    lateral (select count(*)::int as stuck, (array_agg(error order by error is null, setback_at desc))[1] as "lastError" from (
-      select * from hf.${table} where name = queue and ${MAY_BE_STUCK_SQL} and ${isOwnedSql()}
-      order by setback_at - retrying_since desc, retrying_since limit ${ROWS_MAX}) as item where ${isStuckSql(table, '$2')}) as setbacks
+      (select wake_at from ${scanSql(table, 'running', 1)} as lease)
+    )) * 1000)::float8 as "ageMs"
+  from
+    (
+      select queue from stored where queue is not null
+      union
+      select unnest($1::text[])
+    ) as queues,
+    lateral (${stuckSql(table)}) as setbacks
   order by queue`
 
 /** Reports the declared and the stored names. @throws HF_DB_* (effect none) after at most `timeoutMs`. */

@@ -1,10 +1,14 @@
 /**
  * The statements with which a worker finds work. None of them claims an item.
  *
+ * A poll makes items ready whose `wake_at` has passed. That column is the end of the lease of a running
+ * item, and the timer of a scheduled, blocked or parked one. A sweep is a poll that scans from the
+ * beginning of time. A purge deletes the rows whose retention has ended.
+ *
  * Invariants:
  *   P1. Only the database's clock decides that a timer or a lease has expired.
- *   P2. Except in a sweep, every scan starts at a bound that follows the work. Its cost therefore does
- *       not grow under an old snapshot.
+ *   P2. Except in a sweep, every scan starts where the previous one found the earliest work. It thus
+ *       skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
  */
 import { assert } from '../../base/errors/index.ts'
 import {
@@ -15,6 +19,10 @@ import {
   isOwnedSql,
   queryByIndex,
   sqlTag,
+  USE_BREAKER_EXPIRY_INDEX,
+  USE_START_EXPIRY_INDEX,
+  USE_TIMER_INDEX,
+  USE_TURN_ORDER_INDEX,
 } from '../../db/index.ts'
 import {
   CRASHES_PARKED,
@@ -28,10 +36,16 @@ import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
 /** Bounds the rows that one statement changes for one name. */
 export const BATCH_ROWS = 1_000
 
-/** A time is written a moment before it commits, so the bound of a scan stays this far behind the clock. */
+/**
+ * How far the start of a scan stays behind the clock. A row becomes visible only when it commits,
+ * which is after its time was written. A sweep finds the rows that took longer to commit.
+ */
 export const COMMIT_MARGIN_SQL = `interval '2 seconds'`
 
-/** An old snapshot makes sweeps slow. They then take this part of the time, up to the longest interval. */
+/**
+ * How often a worker sweeps. Dead index entries make sweeps slow (P2), so the interval grows until
+ * they take only `timeRatio` of the time.
+ */
 const SWEEP = { timeRatio: 0.02, intervalMsMin: 1_000, intervalMsMax: 30_000 }
 
 /** Returns the time from the start of a sweep until the next one. */
@@ -41,7 +55,7 @@ export function sweepIntervalMs(durationMs: number): number {
 
 const IS_OWNED = isOwnedSql()
 
-/** Runs a statement that a worker also sends when nothing happens. @throws HF_DB_* */
+/** Runs a periodic statement, with a tag that hides it in simulator traces. @throws HF_DB_* */
 export async function select<Row>(
   database: Pick<Database, 'queryAll'>,
   text: string,
@@ -61,62 +75,170 @@ async function selectOne<Row>(
   return row
 }
 
-/** Returns the SQL for the first timers and leases of each name that match a condition. */
-const timersSql = (table: string, names: string, condition: string, limit: string): string => `
-  unnest(${names}::text[]) as names(wanted), unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
-  lateral (select ctid, status, owner, wake_at from hf.${table}
-    where name = wanted and status = waiting and (status = 'scheduled' or status = 'blocked' or status = 'running' or status = 'parked')
-      and ${condition} and ${IS_OWNED} order by wake_at limit ${limit}) as timer`
+/**
+ * Returns a `from` list with the earliest timers and leases that match `condition`: up to `limit`
+ * for each name and status. Each pair is one ordered scan of the `_timer` index. `names` is the
+ * parameter that holds the names, and `limit` may end in a locking clause.
+ */
+const timersSql = (table: string, names: string, condition: string, limit = '1'): string => `
+  unnest(${names}::text[]) as names(wanted),
+  unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
+  lateral (
+    select ctid, status, owner, wake_at
+    from hf.${table}
+    where name = wanted
+      and status = waiting
+      and ${USE_TIMER_INDEX}
+      and ${condition}
+      and ${IS_OWNED}
+    order by wake_at
+    limit ${limit}
+  ) as timer`
 
-/** Returns a SQL expression for the time at which an idle worker next has work. */
+/**
+ * Returns a SQL expression for the time at which an idle worker next has work. `names` is the
+ * parameter that holds the names of its queues.
+ */
 export function selectNextWork(table: string, names: string): string {
-  return `least((select min(wake_at) from ${timersSql(table, names, 'true', '1')}),
-    (select expires_at + interval '10 minutes' from hf.${table} where expires_at is not null and ${IS_OWNED} order by expires_at limit 1),
-    (select min(turn_at) from unnest(${names}::text[]) as wanted, lateral (
-      select turn_at from hf.${table}_account_turn where name = wanted and id > 0 order by turn_at limit 1) as first))`
+  return `least(
+    -- The first timer or lease.
+    (
+      select min(wake_at)
+      from ${timersSql(table, names, 'true')}
+    ),
+    -- The first end of a retention. It is delayed, so that one wakeup purges many rows.
+    (
+      select expires_at + interval '10 minutes'
+      from hf.${table}
+      where expires_at is not null
+        and ${IS_OWNED}
+      order by expires_at
+      limit 1
+    ),
+    -- The first turn.
+    (
+      select min(turn_at)
+      from
+        unnest(${names}::text[]) as wanted,
+        lateral (
+          select turn_at
+          from hf.${table}_account_turn
+          where name = wanted
+            and ${USE_TURN_ORDER_INDEX}
+          order by turn_at
+          limit 1
+        ) as first
+    )
+  )`
 }
 
 /** What a poll has done and found. */
 export interface Poll {
+  /** The number of items whose status it has changed. */
   readonly woken: number
+  /** Those among them whose leases had expired. */
   readonly expired: readonly ExpiredItem[]
-  /** True if leases are left to their owners, and another worker's has expired or is about to. */
+  /**
+   * True if `mayTakeOver` was false, and the lease of an item that this worker is not running has
+   * expired or is about to.
+   */
   readonly hasLateLeases: boolean
-  /** The bound for the next poll. No lease ends before it. */
+  /** Where the next poll's scans can begin. No timer or lease ends before this time. */
   readonly timersFromMs: number
   /** The time until the next timer, if that is within a second. */
   readonly dueInMs: number | null
   readonly heldAccounts: readonly HeldAccount[]
 }
 
+/** True if an item has crashed too often, including the crash that this poll counts. */
 const IS_PARKING = `item.crashes + is_crash::int >= ${CRASHES_PARKED}`
 
+const SET_READY_OR_PARKED = setStatusSql(
+  `case when ${IS_PARKING} then 'parked' else 'ready' end`,
+  `case when not ${IS_PARKING} then clock_timestamp() end`,
+)
+
+/** True for an expired timer, and for an expired lease that this worker may take over. */
+const IS_DUE = `wake_at between ${atMs('$2')} and now()
+  and (status <> 'running' or $5::boolean and id <> all($4::uuid[]))`
+
+/** True for a lease that has expired or is about to, unless this worker is running its item. */
+const IS_LATE_LEASE = `waiting = 'running'
+  and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms'
+  and id <> all($4::uuid[])`
+
+const IS_OVERDUE = `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}`
+
+const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
+
+/**
+ * Wakes the items that are due, and selects a `Poll`. The parameters are those of `PollRequest`:
+ * `$1` is `names`, `$2` is `fromMs`, `$3` is `worker`, `$4` is `running` and `$5` is `mayTakeOver`.
+ */
 const pollSql = (table: string): string => `
+  -- Lock the items whose timers or leases have expired.
   with due as materialized (
-    select ctid as location, status = 'running' as was_running, coalesce(not starts_with(owner, $3), false) as is_crash
-    from ${timersSql(table, '$1', `wake_at between ${atMs('$2')} and now() and (status <> 'running' or $5::boolean and id <> all($4::uuid[]))`, `${BATCH_ROWS} for no key update skip locked`)}),
+    select
+      ctid as row_address,
+      status = 'running' as was_running,
+      -- An owner begins with the ID of its worker. Timers and released leases have no owner.
+      coalesce(not starts_with(owner, $3), false) as is_crash
+    from ${timersSql(table, '$1', IS_DUE, `${BATCH_ROWS} for no key update skip locked`)}
+  ),
+
+  -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
   woken as (
-    update hf.${table} as item set crashes = crashes + is_crash::int, error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
-      ${setStatusSql(`case when ${IS_PARKING} then 'parked' else 'ready' end`, `case when not ${IS_PARKING} then clock_timestamp() end`)}
-    from due where item.ctid = location and ${isHeldSql()} returning name, id, status, was_running)
-  select (select count(*)::int from woken) as woken,
-    (select coalesce(json_agg(woken order by id), '[]') from woken where was_running) as expired,
-    not $5 and exists (select from ${timersSql(table, '$1', `waiting = 'running' and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms' and id <> all($4::uuid[])`, '1')}) as "hasLateLeases",
-    (select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
-     from ${timersSql(table, '$1', `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}`, '1')}) as "timersFromMs",
-    (select (extract(epoch from min(wake_at) - now()) * 1000)::float8
-     from ${timersSql(table, '$1', `wake_at > now() and wake_at < now() + interval '1 second'`, '1')}) as "dueInMs",
-    (select coalesce(json_agg(held), '[]') from (${selectHeldAccounts(table)}) as held) as "heldAccounts"`
+    update hf.${table} as item
+    set crashes = crashes + is_crash::int,
+      error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
+      ${SET_READY_OR_PARKED}
+    from due
+    where item.ctid = row_address
+      and ${isHeldSql()}
+    returning name, id, status, was_running
+  )
+
+  -- The scans below still see the items as they were before this statement.
+  select
+    (select count(*)::int from woken) as woken,
+    (
+      select coalesce(json_agg(woken order by id), '[]')
+      from woken
+      where was_running
+    ) as expired,
+    not $5 and exists (select from ${timersSql(table, '$1', IS_LATE_LEASE)}) as "hasLateLeases",
+    (
+      select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
+      from ${timersSql(table, '$1', IS_OVERDUE)}
+    ) as "timersFromMs",
+    (
+      select (extract(epoch from min(wake_at) - now()) * 1000)::float8
+      from ${timersSql(table, '$1', IS_DUE_SOON)}
+    ) as "dueInMs",
+    (
+      select coalesce(json_agg(held), '[]')
+      from (${selectHeldAccounts(table)}) as held
+    ) as "heldAccounts"`
 
 /** Selects what a poll makes ready. */
 export interface PollRequest {
   readonly names: readonly string[]
-  /** `-Infinity` in a sweep. */
+  /** Where the scans begin: `timersFromMs` of the previous poll, or `-Infinity` in a sweep. */
   readonly fromMs: number
-  /** The worker is evidently alive, so it counts no crash of its own, and keeps the items that it is running. */
+  /**
+   * The ID of the polling worker. An expired lease that it owns is not counted as a crash, because
+   * the worker is still running.
+   */
   readonly worker: string
+  /**
+   * The IDs of the items that the worker is running. It keeps them even if their leases have
+   * expired.
+   */
   readonly running: readonly string[]
-  /** False while expired leases are left to their owners. */
+  /**
+   * True if items with expired leases are made ready. It is false just after a start or a database
+   * outage, when their owners may be alive and have had no chance to renew them.
+   */
   readonly mayTakeOver: boolean
 }
 
@@ -126,24 +248,60 @@ export async function poll(database: Database, table: string, request: PollReque
   return selectOne(database, pollSql(table), names, fromMs, worker, running, mayTakeOver)
 }
 
+/** Locks and selects a batch of the rows that have expired since `$1`. */
 const expiredSql = (table: string, condition: string, columns: string): string => `
-  select ${columns} from hf.${table} as item where expires_at between ${atMs('$1')} and now() and ${condition}
-  order by expires_at limit ${BATCH_ROWS} for update skip locked`
+  select ${columns}
+  from hf.${table} as item
+  where expires_at between ${atMs('$1')} and now()
+    and ${condition}
+  order by expires_at
+  limit ${BATCH_ROWS}
+  for update skip locked`
 
+/** True for a row that is among the locked `rows`, unless its bucket is being handed to another shard. */
 const isAmongSql = (rows: string): string =>
   `${isHeldSql()} and ctid = any(array(select ctid from ${rows}))`
 
-const endOfFull = (batch: string): string =>
+/** Selects the last expiry in a batch if the batch is full, so that more rows may follow, or else null. */
+const endOfFullBatchSql = (batch: string): string =>
   `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
 
+/** `$1` is the time at which the scans begin, in milliseconds since the Unix epoch. */
 const purgeSql = ({ table, isNeededSql, onDeletedSql = 'null' }: WorkTable): string => `
+  -- Lock finished items whose retention has ended.
   with items as (${expiredSql(table, IS_OWNED, `ctid, expires_at, ${isNeededSql} as is_needed`)}),
-    starts as (${expiredSql(`${table}_start`, `count > 0 and ${IS_OWNED}`, 'ctid, expires_at')}),
-    breakers as (delete from hf.${table}_breaker where ctid = any(array(${expiredSql(`${table}_breaker`, 'failures > 0', 'ctid')}))),
-    kept as (update hf.${table} set expires_at = now() + interval '1 day' where ${isAmongSql('items where is_needed')}),
-    deleted_items as (delete from hf.${table} where ${isAmongSql('items where is_needed is not true')} returning ${onDeletedSql}),
-    deleted_starts as (delete from hf.${table}_start where ${isAmongSql('starts')})
-  select ${epochMs(`least(${endOfFull('items')}, ${endOfFull('starts')})`)} as "nextMs"`
+
+  -- Lock starts that have left the window of their rate.
+  starts as (
+    ${expiredSql(`${table}_start`, `${USE_START_EXPIRY_INDEX} and ${IS_OWNED}`, 'ctid, expires_at')}
+  ),
+
+  -- Forget the circuit breakers of keys that have not failed for a long time.
+  breakers as (
+    delete from hf.${table}_breaker
+    where ctid = any(array(${expiredSql(`${table}_breaker`, USE_BREAKER_EXPIRY_INDEX, 'ctid')}))
+  ),
+
+  -- Keep the items that are still needed for another day.
+  kept as (
+    update hf.${table}
+    set expires_at = now() + interval '1 day'
+    where ${isAmongSql('items where is_needed')}
+  ),
+
+  -- Remove the other items. The "returning" expression removes what belongs to each.
+  deleted_items as (
+    delete from hf.${table}
+    where ${isAmongSql('items where is_needed is not true')}
+    returning ${onDeletedSql}
+  ),
+
+  -- Remove the locked starts.
+  deleted_starts as (
+    delete from hf.${table}_start
+    where ${isAmongSql('starts')}
+  )
+  select ${epochMs(`least(${endOfFullBatchSql('items')}, ${endOfFullBatchSql('starts')})`)} as "nextMs"`
 
 /** Deletes a batch of rows that have expired since `fromMs`. Returns where to continue, if there are more. */
 export async function purge(

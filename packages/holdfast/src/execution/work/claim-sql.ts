@@ -1,0 +1,267 @@
+/**
+ * The statement that claims items. `docs/design/work-queue.md` shows its effect on real rows.
+ *
+ * The worker has already read the turns (`turns.ts`) and decided how many items to take from each
+ * lane (`limits.ts`). This statement carries out that decision in three parts:
+ *
+ *   1. It leases the oldest items of each lane.
+ *   2. It replaces the turns of each lane by one at the end of its account's line.
+ *   3. It replaces the turns of each account by one for each rank, at the end of the queue's line.
+ *
+ * All parts read the same snapshot, so a later part still sees the rows that an earlier one has
+ * changed, and has to exclude them itself. Every lock skips locked rows, so the statement never
+ * waits. `ctid` is the physical address of a row, which finds a locked row again without an index.
+ */
+import {
+  atMs,
+  inMs,
+  isHeldSql,
+  isOwnedSql,
+  RANK_SQL,
+  USE_TURN_ORDER_INDEX,
+} from '../../db/index.ts'
+import type { WorkTable } from './kind.ts'
+import { RECHECK_MS } from './limits.ts'
+import { LEASE_MS } from './transitions.ts'
+import { TURNS_MAX } from './turns.ts'
+
+/** The wait for rows that are locked, usually by another worker's claim. */
+export const LOCKED_MS = 20
+
+/**
+ * Returns the statement. Its one row has the claimed `items`, and `hasTurns`, which is false if
+ * another claim has taken turns that this one wanted.
+ *
+ * - `$1`: the name of the queue.
+ * - `$2`: the ID of this claim, which becomes the `owner` of its items.
+ * - `$3`: `Allotment.lanes` as JSON. `ordinality` is a lane's position in that list.
+ * - `$4`: `Allotment.accounts` as JSON.
+ * - `$5`: the version that the worker declares.
+ */
+export const claimSql = (kind: WorkTable): string => `
+  -- One time for all new turns, so that the order in which they are added decides between them.
+  with moment as materialized (select clock_timestamp() as at),
+  ${claimItemsSql(kind)},
+  ${rotateLanesSql(kind.table)},
+  ${rotateAccountsSql(kind.table)}
+  select
+    coalesce(json_agg(claimed order by ordinality, "waitedMs" desc, id), '[]') as items,
+    exists (select from account_ranks)
+      and not exists (select from lane where turns is null) as "hasTurns"
+  from claimed
+  -- A blocked item has no owner, and is not returned.
+  where owner is not null`
+
+/** True for the items of the row `lane`. The bound on `wake_at` is T3 in `turns.ts`. */
+const IN_LANE = `name = $1
+  and status = 'ready'
+  and account = lane.account
+  and ${RANK_SQL} = lane.rank
+  and key = lane.key
+  and tenant = lane.tenant
+  and wake_at >= lane.from_at`
+
+/**
+ * When a blocked item is next examined: after another tenth of its age, within bounds. The item
+ * that blocks it does not wake it, so there is no wakeup that could be lost.
+ */
+const BLOCKED_UNTIL = `clock_timestamp()
+  + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')`
+
+/**
+ * A pseudorandom delay of up to a millisecond for the turn of a held lane. Several accounts can
+ * wait for one key until the same time, and the same account must not always be first.
+ */
+const SHUFFLE_DELAY = `(hashtext(account || "heldUntilMs") & 1023) * interval '1 microsecond'`
+
+/** The delay in milliseconds of the next turn of a lane that no limit holds back. */
+const LANE_DELAY_MS = `case
+  -- The lane was served, and goes to the end of the line.
+  when ids is not null then 0
+  -- Its items are locked by another transaction.
+  when ${isOwnedSql()} then ${LOCKED_MS}
+  -- Its next item is in a bucket that this shard does not own.
+  else ${RECHECK_MS}
+end`
+
+/** Returns the time that lies `ms` after the claim, or null if `ms` is null. */
+const afterMs = (ms: string): string => `(select at from moment) + ${ms} * interval '1 millisecond'`
+
+const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string => `
+  -- Lock the turns of each given lane. A lane has several if items have arrived since it was served.
+  -- "turns" is null if another claim has them all. Items are still claimed from such a lane.
+  lane as materialized (
+    select given.*, turns, least("fromAt", first_at) as from_at
+    from
+      rows from (
+        json_to_recordset($3::text::json) as (
+          account text, tenant text, rank int, key text, scope text, share int,
+          "turnAt" timestamptz, "fromAt" timestamptz, "heldUntilMs" float8
+        )
+      ) with ordinality as given,
+      lateral (
+        select array_agg(ctid) as turns, min(from_at) as first_at
+        from (
+          select ctid, from_at
+          from hf.${table}_key_turn
+          where (name, account, key, tenant, rank) = ($1, given.account, given.key, given.tenant, given.rank)
+            and turn_at >= given."turnAt"
+          order by turn_at
+          limit ${TURNS_MAX}
+          for update skip locked
+        ) as own
+      ) as taken
+  ),
+
+  -- Lock the oldest items of each lane. "share" is the number of slots that the lane was given.
+  chosen as materialized (
+    select ordinality, rank, oldest.*
+    from
+      lane,
+      lateral (
+        select ctid as row_address, wake_at as ready_at, ${isBlockedSql} as is_blocked
+        from hf.${table} as item
+        where ${IN_LANE}
+          and ${isOwnedSql()}
+        order by wake_at, id
+        limit share
+        for no key update skip locked
+      ) as oldest
+  ),
+
+  -- Lease the chosen items. One that must wait for another item becomes blocked instead, and so
+  -- leaves its lane.
+  claimed as (
+    update hf.${table} as item
+    set status = case when is_blocked then 'blocked' else 'running' end,
+      owner = case when not is_blocked then $2 end,
+      wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs(`${LEASE_MS}`)} end,
+      started_at = case when is_blocked or version > $5::int then started_at else clock_timestamp() end
+    from chosen
+    where item.ctid = row_address
+      and ${isHeldSql()}
+      -- A restored shard can have old copies of items that have continued on another shard. It
+      -- claims nothing until its buckets have been compared with those of the other shards.
+      and (select hf.is_ownership_checked())
+    returning ordinality, name, tenant, id, account, key, owner, rank, bucket, version, failures,
+      retried_ms as "retriedMs",
+      ready_at as "readyAt",
+      extract(epoch from now() - ready_at) * 1000 as "waitedMs",
+      extract(epoch from now() - retrying_since) * 1000 as "retryingMs",
+      ${claimedSql}
+  )`
+
+const rotateLanesSql = (table: string): string => `
+  -- Remove the turns that "lane" has locked.
+  old_key_turns as (
+    delete from hf.${table}_key_turn
+    where ctid = any(array(select unnest(turns) from lane))
+  ),
+
+  -- Add one turn for each of those lanes that still has items. If a limit or a circuit breaker now
+  -- holds its key back, the turn lies in the future, and "held_by" lets a wakeup find it.
+  new_key_turns as (
+    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, held_by, turn_at)
+    select $1, account, rank, tenant, key, wake_at,
+      case when is_held then scope end,
+      case
+        when is_held then ${atMs('"heldUntilMs"')} + ${SHUFFLE_DELAY}
+        else ${afterMs(LANE_DELAY_MS)}
+      end
+    from
+      lane,
+      -- The items that have left the lane. If fewer than its share have started, its key has room.
+      lateral (
+        select array_agg(id) as ids, count(owner) = share and "heldUntilMs" is not null as is_held
+        from claimed
+        where ordinality = lane.ordinality
+      ) as served,
+      -- The oldest item that stays, where the next scan begins. Without one, no turn is added.
+      lateral (
+        select wake_at, bucket
+        from hf.${table}
+        where ${IN_LANE}
+          and id <> all(coalesce(ids, '{}'))
+        order by wake_at
+        limit 1
+      ) as remaining
+    where turns is not null
+    -- The lanes that got the fewest slots are first next time.
+    order by share, ordinality
+    returning account, rank, turn_at
+  )`
+
+const rotateAccountsSql = (table: string): string => `
+  -- The given accounts, in the order of their turns.
+  visited as materialized (
+    select *
+    from rows from (
+      json_to_recordset($4::text::json) as (account text, "turnAt" timestamptz, "delayMs" float8)
+    ) with ordinality
+  ),
+
+  -- Lock the turns of those accounts, and group them by rank. The turns of all ranks move together,
+  -- so an account gains nothing by using several priorities.
+  account_ranks as materialized (
+    select account, taken.*
+    from
+      visited as given,
+      lateral (
+        select rank, array_agg(ctid) as turns, min(from_at) as first_at
+        from (
+          select ctid, rank, from_at
+          from hf.${table}_account_turn
+          where name = $1
+            and account = given.account
+            and turn_at >= given."turnAt"
+          order by turn_at
+          limit ${TURNS_MAX}
+          for update skip locked
+        ) as own
+        group by rank
+      ) as taken
+  ),
+
+  -- Remove the turns that "account_ranks" has locked.
+  old_account_turns as (
+    delete from hf.${table}_account_turn
+    where ctid = any(array(select unnest(turns) from account_ranks))
+  ),
+
+  -- For each account and rank, find the earliest turn of a lane that exists after this statement.
+  -- It is either a new turn, or the first one that this statement has not removed.
+  first_key_turns as materialized (
+    select account, rank, min(turn_at) as from_at
+    from (
+      select *
+      from new_key_turns
+      union all
+      select account, rank, turn_at
+      from
+        account_ranks,
+        lateral (
+          select turn_at
+          from hf.${table}_key_turn
+          where (name, account, rank) = ($1, account_ranks.account, account_ranks.rank)
+            and turn_at >= first_at
+            and ${USE_TURN_ORDER_INDEX}
+            and ctid not in (select unnest(turns) from lane)
+          order by turn_at
+          limit 1
+        ) as remaining
+    ) as keys
+    group by account, rank
+  ),
+
+  -- Add one turn for each account and rank that still has lanes, no earlier than its first lane.
+  -- An account that was served or has a "delayMs" goes to the end of the line. Any other keeps its
+  -- place, because "greatest" ignores null. So keys that are held back cost an account no turn.
+  new_account_turns as (
+    insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
+    select $1, account, rank, from_at,
+      greatest(from_at, "turnAt", ${afterMs('coalesce("delayMs", case when is_served then 0 end)')})
+    from
+      first_key_turns join visited using (account),
+      lateral (select account = any(array(select account from claimed)) as is_served) as outcome
+    order by is_served, ordinality
+  )`
