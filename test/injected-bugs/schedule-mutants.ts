@@ -85,7 +85,7 @@ export const scheduleMutants: readonly Mutant[] = [
   {
     number: 'M67',
     description: 'an idle instance does not answer a challenge',
-    patches: [patch('declared-schedules.ts', 'challenged_at is not null or ', '')],
+    patches: [patch('declared-schedules.ts', 'challenged_at is not null\n      or ', '')],
     killedBy: {
       file: SCHEDULER,
       test: 'D1: the old expression and zone stay in effect until no instance confirms them',

@@ -20,7 +20,7 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [
       patch(
         'store.ts',
-        "job.owner = ${given('owner')} and not job.is_canceled and (",
+        "job.owner = ${given('owner')}\n    and not job.is_canceled\n    and (",
         "${given('owner')} is not null and (true or ",
       ),
     ],

@@ -11,7 +11,7 @@
  */
 import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
-import { adjustBacklog, type Ending, type StoredEvent } from '../../execution/outbox/index.ts'
+import { adjustBacklog, type EventRelease, type StoredEvent } from '../../execution/outbox/index.ts'
 import {
   afterError,
   CRASHES_PARKED,
@@ -64,7 +64,7 @@ const UNTRIED: History = { failures: 0, crashes: 0, error: null, retryingMs: 0, 
 /** The outcome of a request. The events in neither list were not tried. */
 export interface Sent<Event> {
   readonly done: readonly Event[]
-  readonly endings: readonly Ending[]
+  readonly endings: readonly EventRelease[]
   /** True if the request has met an outage (V1). */
   readonly isOutage: boolean
 }
@@ -219,7 +219,7 @@ export class EdgeSender {
     durationMs: number,
   ): Sent<Event> {
     const done: Event[] = []
-    const endings: Ending[] = []
+    const endings: EventRelease[] = []
     const stoppedKeys = new Set<string>()
     for (const event of events) {
       if (stoppedKeys.has(event.key)) continue
@@ -240,7 +240,11 @@ export class EdgeSender {
   }
 
   /** Applies the rules of the queue to an event that is not done, and reports the result. */
-  end(event: StoredEvent, result: Exclude<Result, { kind: 'done' }>, history: History): Ending {
+  end(
+    event: StoredEvent,
+    result: Exclude<Result, { kind: 'done' }>,
+    history: History,
+  ): EventRelease {
     const release = { ...this.#decide(event, result, history), key: `${event.headers.event} retry` }
     const { status, due, error = '', isFailure = false } = release
     const retryInMs = status === 'parked' || status === 'failed' ? undefined : (due?.inMs ?? 0)

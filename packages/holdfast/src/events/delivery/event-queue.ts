@@ -11,7 +11,7 @@ import { sleep } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import {
   type ClaimedEvent,
-  type Ending,
+  type EventRelease,
   settle,
   type StoredEvent,
   takeAlong,
@@ -191,6 +191,6 @@ function keepBatchable<Event extends StoredEvent>(
   })
 }
 
-function handBack(event: StoredEvent): Ending {
+function handBack(event: StoredEvent): EventRelease {
   return { event, release: { status: 'ready' } }
 }

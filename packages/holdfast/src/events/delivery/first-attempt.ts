@@ -9,7 +9,12 @@
  */
 import { Deadline } from '../../base/time/index.ts'
 import type { Clock } from '../../base/world/index.ts'
-import { type Ending, hash, PARTITIONS, type StoredEvent } from '../../execution/outbox/index.ts'
+import {
+  type EventRelease,
+  hash,
+  PARTITIONS,
+  type StoredEvent,
+} from '../../execution/outbox/index.ts'
 import { BATCH_SIZE_MAX } from '../../model/index.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
@@ -27,7 +32,7 @@ export interface AttemptOptions<Event> {
 export interface FirstAttempt<Event> {
   readonly done: readonly Event[]
   readonly waiting: readonly Event[]
-  readonly endings: readonly Ending[]
+  readonly endings: readonly EventRelease[]
 }
 
 /** Sends the events that may be sent. It never rejects. */
@@ -41,7 +46,7 @@ export async function attemptInOrder<Event extends StoredEvent>(
     events.filter((each) => mustWait(each) || sender.needsOwnRequest(each)).map(unitOf),
   )
   const [done, kept] = [new Set<Event>(), new Set<Event>()]
-  const endings: Ending[] = []
+  const endings: EventRelease[] = []
   const sendLane = async (lane: readonly Event[]): Promise<void> => {
     for (let from = 0, to = 0; from < lane.length; from = to) {
       if (deadline.hasPassed() && !sender.isPublishing) return

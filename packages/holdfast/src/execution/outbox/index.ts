@@ -50,7 +50,7 @@ export {
 export {
   type ClaimedEvent,
   countWaiting,
-  type Ending,
+  type EventRelease,
   enqueueReceived,
   findWaiting,
   hasKeySql,

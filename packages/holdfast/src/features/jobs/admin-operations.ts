@@ -46,7 +46,7 @@ export interface ChangedJobs {
 
 const FILTER = ['name', 'id', 'status', 'tenant', 'error']
 
-/** The command line lists up to 100,000 jobs, and asks for one more. */
+/** The largest page. The command line lists up to 100,000 jobs, and asks for one more to see if others follow. */
 const LIMIT_MAX = 100_001
 
 const CHANGEABLE: Readonly<Record<JobAction, readonly JobFilter['status'][]>> = {
@@ -57,7 +57,8 @@ const CHANGEABLE: Readonly<Record<JobAction, readonly JobFilter['status'][]>> = 
 const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const NOT_RETRIED =
-  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, and the failed jobs of workflows, which need `holdfast workflows retry`.'
+  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, ' +
+  'and the failed jobs of workflows, which need `holdfast workflows retry`.'
 
 /** The operations by name. */
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {
@@ -80,7 +81,7 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
 async function apply(call: OperationCall, action: JobAction): Promise<ChangedJobs> {
   const { parameters, operator } = call
   const filter = { ...readFilter(call), name: parameters.text('name') }
-  // A forgotten ID must not widen the change.
+  // Changing many jobs needs `--all`, so that an operator who forgets the ID does not change them all.
   const isAll = parameters.flag('all') === true
   if (isAll === (filter.id !== undefined)) throw usage('pass either the ID of one job or --all')
   if (filter.status !== undefined && !CHANGEABLE[action].includes(filter.status))
@@ -122,7 +123,7 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
   )
 }
 
-/** A shard that is down matters only if no other has the job. */
+/** Finds a job and its database. The error of a shard that is down is thrown only if no other has the job. */
 async function findOne(call: OperationCall): Promise<{ database: Database; job: JobSummary }> {
   const [name, id] = [call.parameters.text('name'), call.parameters.text('id')]
   const filter = readFilter(call)

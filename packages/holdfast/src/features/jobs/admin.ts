@@ -16,6 +16,7 @@ import {
   isHeldSql,
   isOwnedSql,
   type Operator,
+  OPTIMIZATION_FENCE,
 } from '../../db/index.ts'
 import type { JobProgress, JobStatus } from '../../model/index.ts'
 import type { JobParent } from './enqueue.ts'
@@ -53,7 +54,7 @@ export interface JobSummary {
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
   readonly isBreakerOpen: boolean
-  /** The first setback, if the job keeps failing or postponing itself. */
+  /** When the retries began, if the job keeps failing or postponing itself. */
   readonly stuckSinceMs: number | null
   readonly failures: number
   readonly progress: JobProgress | null
@@ -85,35 +86,83 @@ const IS_STUCK = isStuckSql('job', '$6')
 const COOLDOWN_END = cooldownEndSql('job', '$6')
 const IS_BREAKER_OPEN = `(status in ('scheduled', 'ready') and ${COOLDOWN_END} is not null)`
 
-const MATCHES = `run_id is null and ($1::text is null or name = $1) and ($2::uuid is null or id = $2)
-  and ($3::text is null or status = $3 or $3 = 'stuck' and ${IS_STUCK}) and ($4::text is null or account = $4)
-  and ($5::text is null or strpos(error, $5) > 0) and (expires_at <= now()) is not true and ${isOwnedSql()}`
+/**
+ * Matches the jobs of a `JobFilter`. It leaves out the runs of workflows, and jobs whose retention has ended.
+ *
+ * - $1 to $5: the name, the ID, the status, the account and a part of the error. Null matches every job.
+ * - $6: the thresholds of the circuit breakers.
+ */
+const MATCHES = `run_id is null
+  and ($1::text is null or name = $1)
+  and ($2::uuid is null or id = $2)
+  and ($3::text is null or status = $3 or $3 = 'stuck' and ${IS_STUCK})
+  and ($4::text is null or account = $4)
+  and ($5::text is null or strpos(error, $5) > 0)
+  and (expires_at <= now()) is not true
+  and ${isOwnedSql()}`
 
 function paramsOf({ name, id, status, tenant, error, thresholds }: JobFilter): readonly unknown[] {
   return [name, id, status, tenant, error, thresholds].map((each) => each ?? null)
 }
 
-// A retry must not overlap a later job with its unique key, or undo its work.
-const IS_SUPERSEDED = `exists (select from hf.job as later where unique_key = job.unique_key and enqueued_at > job.enqueued_at and status <> 'canceled' offset 0)`
-const CAN_RETRY = `(status in ('scheduled', 'parked') or status = 'failed' and parent is null and not ${IS_SUPERSEDED} or ${IS_BREAKER_OPEN})`
+/** True if a later job has the same unique key. A retry could overlap that job, or undo its work. */
+const IS_SUPERSEDED = `exists (
+  select
+  from hf.job as later
+  where unique_key = job.unique_key
+    and enqueued_at > job.enqueued_at
+    and status <> 'canceled'
+  ${OPTIMIZATION_FENCE}
+)`
+
+const CAN_RETRY = `(status in ('scheduled', 'parked')
+  or status = 'failed' and parent is null and not ${IS_SUPERSEDED}
+  or ${IS_BREAKER_OPEN})`
 const CAN_CANCEL = '(expires_at is null and not is_canceled)'
 
-// A retry after an outage must not send next month's reminders, so only an ID ends the first delay.
+/**
+ * The jobs that each action changes. A job that still waits for its first attempt is retried only if the
+ * filter has its ID. Otherwise a retry of all jobs after an outage would also send next month's reminders.
+ */
 const IS_SELECTED = {
-  retry: `${MATCHES} and ${CAN_RETRY} and (status in ('parked', 'failed') or started_at is not null or $2 is not null)`,
+  retry: `${MATCHES}
+    and ${CAN_RETRY}
+    and (status in ('parked', 'failed') or started_at is not null or $2 is not null)`,
   cancel: `${MATCHES} and ${CAN_CANCEL}`,
 }
 
+/**
+ * Selects a page of `JobSummary`.
+ *
+ * - $1 to $6: see `MATCHES`.
+ * - $7: the last ID of the previous page, or null.
+ * - $8: the size of the page.
+ */
 const LIST_SQL = `
   select name, id::text, tenant, account, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
     split_part(context->>'traceparent', '-', 2) as "traceId",
-    ${epochMs('enqueued_at')} as "enqueuedAtMs", ${epochMs('started_at')} as "startedAtMs",
-    case when status in ('scheduled', 'ready', 'parked') then ${epochMs(`greatest(wake_at, case when ${IS_BREAKER_OPEN} then ${COOLDOWN_END} end)`)} end as "dueAtMs",
-    case when ${IS_STUCK} then ${epochMs('retrying_since')} end as "stuckSinceMs", ${IS_BREAKER_OPEN} as "isBreakerOpen",
-    ${CAN_RETRY} as "canRetry", ${CAN_CANCEL} as "canCancel"
-  from (select * from hf.job where ${MATCHES} and ($7::uuid is null or id < $7) order by id desc limit $8) as job`
+    ${epochMs('enqueued_at')} as "enqueuedAtMs",
+    ${epochMs('started_at')} as "startedAtMs",
+    case when status in ('scheduled', 'ready', 'parked')
+      then ${epochMs(`greatest(wake_at, case when ${IS_BREAKER_OPEN} then ${COOLDOWN_END} end)`)}
+    end as "dueAtMs",
+    case when ${IS_STUCK} then ${epochMs('retrying_since')} end as "stuckSinceMs",
+    ${IS_BREAKER_OPEN} as "isBreakerOpen",
+    ${CAN_RETRY} as "canRetry",
+    ${CAN_CANCEL} as "canCancel"
+  from (
+    select *
+    from hf.job
+    where ${MATCHES}
+      and ($7::uuid is null or id < $7)
+    order by id desc
+    limit $8
+  ) as job`
 
-/** Returns the newest jobs. It reads all that match, because an index would slow down every job. */
+/**
+ * Returns the newest jobs that match. The query reads and sorts all matching jobs, because an index for this
+ * order would slow down the writes of every job.
+ */
 export async function findJobs(
   database: Database,
   filter: JobFilter,
@@ -124,7 +173,7 @@ export async function findJobs(
   return (await database.query<JobSummary>(LIST_SQL, params, TIMEOUT)).rows
 }
 
-/** Returns null if the job has been deleted. */
+/** Returns the stored values of a job, or null if the job has been deleted. */
 export async function readPayloads(
   database: Database,
   { name, tenant, id }: JobSummary,
@@ -158,19 +207,53 @@ interface Batch {
 
 const UNTIL = 'coalesce($9::text::timestamptz, clock_timestamp())'
 
+/**
+ * Returns the statement that changes the next batch of jobs. It selects one `Batch`, or no row if no job is
+ * left.
+ *
+ * - $1 to $6: see `MATCHES`.
+ * - $7, $8: the tenant and the ID of the last job of the previous batch.
+ * - $9: when the first batch ran (A1). Like $7 and $8, it is null in the first batch.
+ */
 const changeSql = (action: JobAction): string => `
   with batch as materialized (
-    select tenant, id, bucket, ${SCOPE_SQL} as scope from hf.job
-    where ${IS_SELECTED[action]} and ($7::text is null or (tenant, id) > ($7, $8::uuid)) and enqueued_at <= ${UNTIL}
-    order by tenant, id limit ${BATCH_ROWS} for no key update),
+    -- Lock the next jobs in the order of the primary key (A1).
+    select tenant, id, bucket, ${SCOPE_SQL} as scope
+    from hf.job
+    where ${IS_SELECTED[action]}
+      and ($7::text is null or (tenant, id) > ($7, $8::uuid))
+      and enqueued_at <= ${UNTIL}
+    order by tenant, id
+    limit ${BATCH_ROWS}
+    for no key update
+  ),
   changed as (
-    update hf.job set ${action === 'retry' ? RETRY_SQL : CANCEL_SQL} from batch
-    where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id) and ${isHeldSql('batch.bucket')} returning scope),
+    -- Retry or cancel those whose buckets this transaction can hold (A2).
+    update hf.job
+    set ${action === 'retry' ? RETRY_SQL : CANCEL_SQL}
+    from batch
+    where (job.name, job.tenant, job.id) = ($1, batch.tenant, batch.id)
+      and ${isHeldSql('batch.bucket')}
+    returning scope
+  ),
   cooled as (
-    update hf.job_breaker set retry_at = now() where ${action === 'retry'} and scope in (
-      select scope from hf.job_breaker where scope in (select scope from changed) for update skip locked))
-  select (select count(*)::int from changed), count(*) over () = ${BATCH_ROWS} as "isFull", tenant, id, ${UNTIL}::text as until
-  from batch order by tenant desc, id desc limit 1`
+    -- End the cooldown of the circuit breakers of the retried jobs (A4).
+    update hf.job_breaker
+    set retry_at = now()
+    where ${action === 'retry'}
+      and scope in (
+        select scope
+        from hf.job_breaker
+        where scope in (select scope from changed)
+        for update skip locked
+      )
+  )
+  select (select count(*)::int from changed),
+    count(*) over () = ${BATCH_ROWS} as "isFull",
+    tenant, id, ${UNTIL}::text as until
+  from batch
+  order by tenant desc, id desc
+  limit 1`
 
 /** Retries or cancels jobs, and returns their number. If it throws, earlier batches stay committed. */
 export async function changeJobs(
@@ -196,7 +279,8 @@ export async function changeJobs(
       last?.until ?? null,
     ]
     last = await database.transaction(TIMEOUT, async (tx): Promise<Batch | undefined> => {
-      // A claim that has already read a breaker would postpone its key again.
+      // Take the queue's lock to wait for a claim in progress. If that claim has already read the old
+      // cooldown, it would otherwise postpone the key again after this retry.
       if (endsCooldowns) await tx.queryAll([lockStatement('job', name)])
       const [batch] = (await tx.query<Batch>(changeSql(action), params)).rows
       const count = batch?.count ?? 0

@@ -49,19 +49,37 @@ export function isJobId(id: string): boolean {
   return /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)
 }
 
+/** Matches the retained jobs that the caller may see. $1 is the job's name, and $2 is the caller's tenant. */
 const IS_VISIBLE = `name = $1 and tenant = $2 and ${IN_CURRENT_BUCKET} and (expires_at <= now()) is not true`
 
-/** Rows are read as text, because an application's driver can have its own type parsers. */
+/**
+ * Selects jobs as `SnapshotRow`. The columns are text, because an application's driver can have its own type
+ * parsers.
+ */
 export const SELECT_SNAPSHOTS: string = `
-  select json_strip_nulls(json_build_object('id', id, 'status', status, 'enqueuedBy', context->'principal'->'id',
-    'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error,
-    'receipts', ${RECEIPTS_SQL}))::text as fields, result::text
+  select json_strip_nulls(json_build_object(
+      'id', id, 'status', status, 'enqueuedBy', context->'principal'->'id',
+      'enqueuedAtMs', ${epochMs('enqueued_at')}, 'failures', failures, 'progress', progress, 'error', error,
+      'receipts', ${RECEIPTS_SQL}
+    ))::text as fields,
+    result::text
   from hf.job`
 
 const SELECT = `${SELECT_SNAPSHOTS} where ${IS_VISIBLE}`
 
-const SELECT_PAGE = `${SELECT} and ($3::text is null or status = $3)
-  and id < coalesce($4::text, repeat('f', 32))::uuid order by id desc limit $5::int`
+/**
+ * Selects a page of jobs, newest first.
+ *
+ * - $1, $2: see `IS_VISIBLE`.
+ * - $3: the status, or null for any.
+ * - $4: the last ID of the previous page, or null.
+ * - $5: the size of the page.
+ */
+const SELECT_PAGE = `${SELECT}
+    and ($3::text is null or status = $3)
+    and id < coalesce($4::text, repeat('f', 32))::uuid
+  order by id desc
+  limit $5::int`
 
 /** A row of `SELECT_SNAPSHOTS`. */
 export interface SnapshotRow {
@@ -117,7 +135,8 @@ export async function toSnapshot<Result>(job: Job, row: SnapshotRow): Promise<Jo
     // The value was parsed by this job's schema.
     return { ...known, result: (await decodeValue(job, 'result', row.result)) as Result }
   } catch (cause) {
-    // The getter is inherited, so that the snapshot can still be logged and serialized.
+    // This release cannot parse the stored result, so reading `result` throws, while the other fields still
+    // work. The getter is on the prototype, so that logging or serializing the snapshot does not call it.
     return Object.setPrototypeOf(known, {
       get result(): never {
         throw cause
@@ -160,7 +179,12 @@ async function cancelJob(access: JobAccess, id: string): ReturnType<JobWriter['c
   if (!isJobId(id)) return 'not-found'
   const [changed] = await queryJobs<{ status: JobStatus }>(
     access,
-    `update hf.job set ${CANCEL_SQL} where ${IS_VISIBLE} and id = $3::text::uuid and expires_at is null returning status`,
+    `update hf.job
+     set ${CANCEL_SQL}
+     where ${IS_VISIBLE}
+       and id = $3::text::uuid
+       and expires_at is null
+     returning status`,
     id,
   )
   if (changed !== undefined) {

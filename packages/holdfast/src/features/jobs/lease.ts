@@ -19,21 +19,36 @@ export interface JobLease extends Lease {
 const RENEW = renewSql('job')
 const SAVE_PROGRESS = 'progress = coalesce($5::text::jsonb, job.progress)'
 
+/** An expression that raises the error for which `isFenced` is true. */
 const FAIL = 'hf.assert_job_held(false) is null'
 
 /**
- * Returns a statement that updates the row `job` with the given key, and fails unless that meets the condition.
+ * Returns a statement that updates one row of `hf.job`, and fails unless that row meets `condition`. `key`
+ * lists the name, the tenant and the ID. The other arguments refer to the row as `job`.
  *
- * An upsert finds its row by the primary key whatever the statistics say, and takes no predicate lock
- * under serializable. If it inserts a row instead, the assertion rolls that back.
+ * The statement is an upsert, because an upsert finds its row by the primary key whatever the statistics say,
+ * and takes no predicate lock under serializable. If the job has been deleted, the statement inserts a
+ * `canceled` row. The `returning` clause then fails, which rolls that row back.
  */
 export function updateHeldSql(key: string, assignments: string, condition: string): string {
   return `
-    insert into hf.job as job (name, tenant, id, status) values (${key}, 'canceled')
-    on conflict (name, tenant, id) do update set ${assignments} where case when ${condition} then true else ${FAIL} end
+    insert into hf.job as job (name, tenant, id, status)
+    values (${key}, 'canceled')
+    on conflict (name, tenant, id) do update
+    set ${assignments}
+    where case when ${condition} then true else ${FAIL} end
     returning case when status = 'canceled' then ${FAIL} end`
 }
 
+/**
+ * Returns a fence that also makes the given assignments.
+ *
+ * - $1, $2, $3: the job's name, tenant and ID.
+ * - $4: the owner of the lease (F1).
+ * - $5: the progress as JSON, or null to keep the stored one.
+ * - $6: the number of commits that the attempt knows of (F2).
+ * - $7, $8: the values of the `FencedChange`.
+ */
 const fencedSql = (assignments: string): string =>
   updateHeldSql(
     '$1, $2, $3',
@@ -41,8 +56,10 @@ const fencedSql = (assignments: string): string =>
     'job.owner = $4 and not job.is_canceled and job.commits >= $6',
   )
 
+/** True if the new checkpoint equals the stored one. Only a different checkpoint counts as progress. */
 const IS_SAME = 'job.checkpoint::text is not distinct from $7::text'
 
+/** The assignments that end a job's lease and start its retention. */
 const END = `expires_at = ${inMs('job.retention_ms')}, owner = null, wake_at = null`
 
 const FENCES = {
@@ -65,7 +82,15 @@ const FENCES = {
     retrying_since = coalesce(job.retrying_since, case when $8::text is not null then now() end)`),
 }
 
-/** What a fence writes. `extend` makes a lease last for `ms` more than usual, and can record an error. */
+/**
+ * What a fence writes.
+ *
+ * - `lock` only renews the lease, and `commit` also counts the transaction.
+ * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes and of retry time start again.
+ * - `complete` ends the job with a result.
+ * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
+ * - `extend` makes the lease last for `ms` more than usual, and can record an error.
+ */
 export type FencedChange =
   | readonly [kind: 'lock' | 'commit' | 'fail']
   | readonly [kind: 'checkpoint' | 'complete', json: string | null]

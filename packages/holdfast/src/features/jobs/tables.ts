@@ -7,22 +7,41 @@ import { CRASHES_PARKED } from '../../execution/work/index.ts'
 /** The SQLSTATE that `hf.assert_job_held` raises. */
 export const NOT_HELD_SQLSTATE = 'HF0J1'
 
-/** True for a job that has its unique key: the one that has started, or the one that follows it. */
+/**
+ * True for an unfinished job with a unique key. It is the condition of the index `job_unique`, which allows two such
+ * jobs for each key: one that has started, and one that follows it.
+ */
 export const HAS_UNIQUE_KEY = 'unique_key is not null and expires_at is null'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
 
-/** What a parent needs to know about a child. */
-export const CHILD_STATE_SQL: string = `(case when expires_at is null then (is_canceled or cancel_reason is not null)::int
-  when status = 'completed' and error is null then ${CHILD_STATES.completed} else ${CHILD_STATES.failed} end)`
+/** The state of a child, as one of `CHILD_STATES`. It must match the expression of the index `job_child`. */
+export const CHILD_STATE_SQL: string = `(case
+  when expires_at is null then (is_canceled or cancel_reason is not null)::int
+  when status = 'completed' and error is null then ${CHILD_STATES.completed}
+  else ${CHILD_STATES.failed}
+end)`
 
-/** Returns the assignments that tell the run `job` of a change, and make it ready if it waits or may be unparked. */
+/**
+ * Returns the assignments that tell the run in the row `job` of an event or a cancellation. A waiting run becomes
+ * ready, and so does a parked run for which the condition `mayUnpark` holds. `hf.end_child_job` does the same when
+ * a child ends.
+ */
 export function wakeSql(mayUnpark: string = `job.crashes < ${CRASHES_PARKED}`): string {
   const isWaiting = `job.status = 'scheduled' or job.status = 'parked' and ${mayUnpark}`
-  return `wakes = job.wakes + 1, status = case when ${isWaiting} then 'ready' else job.status end,
+  return `wakes = job.wakes + 1,
+    status = case when ${isWaiting} then 'ready' else job.status end,
     wake_at = case when ${isWaiting} then clock_timestamp() else job.wake_at end`
 }
+
+// The first migration is released, so not even its whitespace may change. It therefore has its own copies of the
+// fragments above. A backslash continues a long line without adding to the text.
+const INITIAL_CHILD_STATE = `(case when expires_at is null then (is_canceled or cancel_reason is not null)::int
+  when status = 'completed' and error is null then 2 else 3 end)`
+const INITIAL_IS_WAITING = `job.status = 'scheduled' or job.status = 'parked' and job.crashes < 6`
+const INITIAL_WAKE = `wakes = job.wakes + 1, status = case when ${INITIAL_IS_WAITING} then 'ready' else job.status end,
+    wake_at = case when ${INITIAL_IS_WAITING} then clock_timestamp() else job.wake_at end`
 
 const INITIAL = `
 create table hf.job (${WORK_COLUMNS},
@@ -40,17 +59,21 @@ create table hf.job (${WORK_COLUMNS},
   receipts       text[]
 ) with (fillfactor = 70);
 ${workTablesSql('job')}
-create unique index job_unique on hf.job (unique_key, (started_at is null)) where ${HAS_UNIQUE_KEY};
+create unique index job_unique on hf.job (unique_key, (started_at is null)) where unique_key is not null \
+and expires_at is null;
 create index job_history on hf.job (unique_key, enqueued_at) where unique_key is not null and enqueued_at is not null;
 create index job_run on hf.job (name, run_id) where run_id is not null;
-create index job_child on hf.job ((parent->>'key'), ${CHILD_STATE_SQL}, enqueued_at) where parent is not null;
+create index job_child on hf.job ((parent->>'key'), ${INITIAL_CHILD_STATE}, enqueued_at) where parent is not null;
 comment on table  hf.job             is 'One row per job or run of a workflow, until its retention ends';
-comment on column hf.job.run_id      is 'The ID of a run, with its tenant. Its status is unmatched while events have arrived but it has not started';
-comment on column hf.job.wakes       is 'Counts the events, cancellations and ended children of a run, so that its worker cannot overlook one';
+comment on column hf.job.run_id      is \
+'The ID of a run, with its tenant. Its status is unmatched while events have arrived but it has not started';
+comment on column hf.job.wakes       is \
+'Counts the events, cancellations and ended children of a run, so that its worker cannot overlook one';
 comment on column hf.job.cancel_reason is 'Asks a run to compensate. In contrast, is_canceled abandons it';
 comment on column hf.job.receipts    is 'Name the events of the job that a read-your-writes query may wait for';
 comment on column hf.job.unique_key  is 'Hash of the unique key and its scope';
-comment on column hf.job.context     is 'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
+comment on column hf.job.context     is \
+'Trace context and principal of the transaction that enqueued the job, or the principal and the slot of its schedule';
 comment on column hf.job.parent      is 'The step of a workflow that waits for the job';
 comment on column hf.job.final_error is 'Set while the job has failed for good, but its onFailed has not committed';
 comment on column hf.job.commits     is 'Counts transactions, so that an attempt notices if a failover has lost one';
@@ -75,12 +98,17 @@ create table hf.job_schedule (
   primary key (name, tenant, id, bucket)
 ) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 create index job_schedule_due on hf.job_schedule (name, next_at, tenant, id) where next_at is not null;
-comment on table  hf.job_schedule          is 'One row per schedule. A declared one has an empty ID. Each slot copies key, version, input and context to a job';
+comment on table  hf.job_schedule          is \
+'One row per schedule. A declared one has an empty ID. Each slot copies key, version, input and context to a job';
 comment on column hf.job_schedule.slot_at  is 'Oldest slot that has been neither enqueued nor skipped';
-comment on column hf.job_schedule.next_at  is 'When the scheduler next looks at the row. Null once a simulation has stopped it';
+comment on column hf.job_schedule.next_at  is \
+'When the scheduler next looks at the row. Null once a simulation has stopped it';
 comment on column hf.job_schedule.last_job is 'The job of last_slot_at. The next slot waits for it, or replaces it';
-comment on column hf.job_schedule.challenged_at is 'When an instance that declares another expression or zone challenged these. Cleared by instances that still declare them';
-comment on column hf.job_schedule.bucket   is 'Part of the primary key, so that an ID that is used on two shards cannot fail a move';
+comment on column hf.job_schedule.challenged_at is \
+'When an instance that declares another expression or zone challenged these. \
+Cleared by instances that still declare them';
+comment on column hf.job_schedule.bucket   is \
+'Part of the primary key, so that an ID that is used on two shards cannot fail a move';
 
 create function hf.assert_job_held(is_held boolean) returns void language plpgsql as $$
 begin
@@ -98,24 +126,28 @@ begin
 end $$;
 
 -- True while a parent can still read or compensate its children. A completed one can if its own parent can.
-create function hf.is_job_needed(given jsonb) returns boolean language plpgsql stable strict set enable_seqscan = off as $$
+create function hf.is_job_needed(given jsonb) returns boolean \
+language plpgsql stable strict set enable_seqscan = off as $$
 begin
   return exists (
     select from hf.job where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
-      and checkpoint->>'cycle' = given->>'cycle' and (expires_at is null or ${CHILD_STATE_SQL} = ${CHILD_STATES.completed} and hf.is_job_needed(parent)));
+      and checkpoint->>'cycle' = given->>'cycle' \
+and (expires_at is null or ${INITIAL_CHILD_STATE} = 2 and hf.is_job_needed(parent)));
 end $$;
 
 create function hf.end_child_job() returns trigger language plpgsql set enable_seqscan = off as $$
 begin
   if new.expires_at is not null and old.expires_at is null and (new.parent->>'wakes' = 'always'
     or new.parent->>'wakes' = 'on-failure' and (new.status <> 'completed' or new.error is not null)) then
-    update hf.job as job set ${wakeSql()}
-    where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
+    update hf.job as job set ${INITIAL_WAKE}
+    where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) \
+and expires_at is null;
   end if;
   return null;
 end $$;
 -- Every statement parses the condition of a trigger, so it is short.
-create trigger job_ended after update of expires_at on hf.job for each row when (new.parent is not null) execute function hf.end_child_job();
+create trigger job_ended after update of expires_at on hf.job \
+for each row when (new.parent is not null) execute function hf.end_child_job();
 `
 
 /** See `Feature.migrations` for the rules. */

@@ -5,7 +5,7 @@ import { types } from 'node:util'
 import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
 
-/** Its functions throw HF_JOB_INVALID. */
+/** The checks for the values of jobs, which throw HF_JOB_INVALID. */
 export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', 1024 * 1024)
 
 const { invalidValue, parseStored, serializeBounded } = jobValues
@@ -25,7 +25,8 @@ export async function encodeValue(
     throw invalidValue(
       `'${job.name}' has returned a function or a generator, which nothing runs. Do its work in \`run\``,
     )
-  // A reused function often returns something that nobody reads, and its work has succeeded.
+  // A result without a schema is dropped instead of rejected. An existing function that is reused as a job
+  // often returns something that nobody reads, and its work has succeeded by now.
   if (value === undefined || part === 'result') return null
   throw invalidValue(`'${job.name}' has a ${part} to store, but declares no \`${part}\` schema`)
 }

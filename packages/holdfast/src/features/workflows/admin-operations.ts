@@ -43,7 +43,7 @@ export interface WorkflowResults {
   'workflows.abandon': readonly string[]
 }
 
-/** The command line lists up to 100,000 runs, and asks for one more. */
+/** The largest page. The command line lists up to 100,000 runs, and asks for one more to see if others follow. */
 const LIMIT_MAX = 100_001
 
 /** The operations by name. */
@@ -116,7 +116,7 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
   return call.canReadPayloads ? runs : runs.map(withoutKey)
 }
 
-/** The next page continues in the order of the bytes. */
+/** Compares strings by their bytes, as the database does when it selects the next page. */
 function compare(one: string, other: string): number {
   return Buffer.compare(Buffer.from(one), Buffer.from(other))
 }
@@ -161,7 +161,8 @@ async function findOwner(call: OperationCall): Promise<Database> {
   })
   const settled = await Promise.allSettled(lookups)
   const copies = settled.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
-  // During a cut-over no copy is owned, and the fence reports that.
+  // While a bucket changes shards, no shard owns the run. Any copy will do then, because a transaction on it
+  // fails with the error that reports the move.
   const found = copies.find(({ isOwned }) => isOwned) ?? (await Promise.all(lookups)).flat()[0]
   const [first] = call.databases
   assert(first !== undefined, 'a service has a database')

@@ -1,7 +1,8 @@
 /**
  * Lets operators inspect and control the runs of all tenants in one database. Each change commits with its audit entry.
  *
- * It depends only on the journal and not on the declared function, so it also works with a release that is refused.
+ * It depends only on the journal and not on the declared function, so it also works when the deployed function
+ * cannot continue a run.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import {
@@ -99,24 +100,52 @@ export interface RunFilter {
 const TIMEOUT = { timeoutMs: 30_000 }
 
 const NAME_SQL = `substr(name, ${WORKFLOW_JOB_PREFIX.length + 1})`
+
+/** Matches one run. $1 is the name of the workflow, and $2 is the ID of the run with its tenant. */
 const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 
-const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error, ${STUCK_REASON_SQL} as "stuckReason",
-  coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps, (select count(*)::int from hf.workflow_event where run = job.id) as events,
-  split_part(context->>'traceparent', '-', 2) as "traceId", ${epochMs('enqueued_at')} as "startedAtMs",
+/** The columns of a `WorkflowSummary`. */
+const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error,
+  ${STUCK_REASON_SQL} as "stuckReason",
+  coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,
+  (select count(*)::int from hf.workflow_event where run = job.id) as events,
+  split_part(context->>'traceparent', '-', 2) as "traceId",
+  ${epochMs('enqueued_at')} as "startedAtMs",
   case when status in ('scheduled', 'ready') then ${epochMs('wake_at')} end as "wakeAtMs"`
 
+/**
+ * Selects a page of runs, newest first.
+ *
+ * - $1 to $5: the workflow, the ID, the status, the account and a part of the error. Null matches every run.
+ * - $6, $7, $8: the start, the workflow and the ID of the last run of the previous page.
+ * - $9: the size of the page.
+ */
 const LIST = `
-  select ${SUMMARY} from (
-    select * from hf.job as job where run_id is not null and ($1::text is null or name = '${WORKFLOW_JOB_PREFIX}' || $1) and ($2::text is null or run_id = $2)
-      and case $3::text when 'unfinished' then expires_at is null when 'stuck' then ${STUCK_REASON_SQL} is not null
+  select ${SUMMARY}
+  from (
+    select *
+    from hf.job as job
+    where run_id is not null
+      and ($1::text is null or name = '${WORKFLOW_JOB_PREFIX}' || $1)
+      and ($2::text is null or run_id = $2)
+      and case $3::text
+        when 'unfinished' then expires_at is null
+        when 'stuck' then ${STUCK_REASON_SQL} is not null
         when 'unmatched' then expires_at is not null and exists (select from hf.workflow_event where run = job.id)
-        else $3 is null or ${STATUS_SQL} = $3 end
-      and ($4::text is null or account = $4) and ($5::text is null or strpos(error, $5) > 0) and ${isOwnedSql()}
+        else $3 is null or ${STATUS_SQL} = $3
+      end
+      and ($4::text is null or account = $4)
+      and ($5::text is null or strpos(error, $5) > 0)
+      and ${isOwnedSql()}
       and (${epochMs('enqueued_at')}, ${NAME_SQL}, run_id) < ($6::float8, $7, $8)
-    order by ${epochMs('enqueued_at')} desc, name desc, run_id desc limit $9) as job`
+    order by ${epochMs('enqueued_at')} desc, name desc, run_id desc
+    limit $9
+  ) as job`
 
-/** Returns the newest runs. It reads all that match, because an index would slow down every run. */
+/**
+ * Returns the newest runs that match. The query reads and sorts all matching runs, because an index for this
+ * order would slow down the writes of every run.
+ */
 export async function listRuns(database: Database, filter: RunFilter): Promise<WorkflowSummary[]> {
   const { name, id, status, tenant, error, before, limit } = filter
   const params = [
@@ -146,15 +175,36 @@ interface StoredJournal {
 
 const JOURNAL = `checkpoint::text, ${selectArchive('job.id')} as archive`
 
+/** Selects everything that is stored about one run. $1 and $2 are those of `HAS_NAME`. */
 const SHOW = `
   select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
-    case when parent is not null then json_build_object('name', substr(parent->>'name', ${WORKFLOW_JOB_PREFIX.length + 1}), 'id', parent->>'runId') end as parent,
-    (select coalesce(json_agg(event order by number), '[]') from (
-      select number, type, version, payload, ${epochMs('received_at')} as "receivedAtMs" from hf.workflow_event where run = job.id) as event) as "pendingEvents",
-    (select coalesce(json_agg(entry order by "atMs"), '[]') from (
-      select ${epochMs('at')} as "atMs", action, actor, reason from hf.audit
-      where kind = 'workflow' and name = $1 and item = $2 and at >= job.enqueued_at order by at desc limit 100) as entry) as audit
-  from hf.job where ${HAS_NAME}`
+    case when parent is not null
+      then json_build_object('name', substr(parent->>'name', ${WORKFLOW_JOB_PREFIX.length + 1}), 'id', parent->>'runId')
+    end as parent,
+    (
+      select coalesce(json_agg(event order by number), '[]')
+      from (
+        select number, type, version, payload, ${epochMs('received_at')} as "receivedAtMs"
+        from hf.workflow_event
+        where run = job.id
+      ) as event
+    ) as "pendingEvents",
+    (
+      select coalesce(json_agg(entry order by "atMs"), '[]')
+      from (
+        -- Audit entries that are older than the run belong to an earlier run with the same ID.
+        select ${epochMs('at')} as "atMs", action, actor, reason
+        from hf.audit
+        where kind = 'workflow'
+          and name = $1
+          and item = $2
+          and at >= job.enqueued_at
+        order by at desc
+        limit 100
+      ) as entry
+    ) as audit
+  from hf.job
+  where ${HAS_NAME}`
 
 /** Returns one run. @throws HF_USAGE if it does not exist. */
 export async function showRun(database: Database, run: RunName): Promise<WorkflowDetails> {
@@ -189,7 +239,10 @@ interface LockedRun {
   readonly nowMs: number
 }
 
-/** Changes a run under its lock, which no save of a worker can pass. `change` returns its result and the audited action. */
+/**
+ * Changes a run while its row is locked, so that no worker can save the run meanwhile. `change` returns its
+ * result, and the action for the audit log unless it has changed nothing.
+ */
 async function changeRun<T>(
   database: Database,
   run: RunName,
@@ -205,8 +258,15 @@ async function changeRun<T>(
     const {
       rows: [row],
     } = await tx.query<Omit<LockedRun, 'journal'> & StoredJournal>(
-      `select json_build_array(name, tenant, id) as key, ${STATUS_SQL} as status, status as "queueStatus", ${JOURNAL},
-         cancel_reason is not null as "isCanceled", ${epochMs('clock_timestamp()')} as "nowMs" from hf.job where ${HAS_NAME} and status <> 'unmatched'`,
+      `select json_build_array(name, tenant, id) as key,
+         ${STATUS_SQL} as status,
+         status as "queueStatus",
+         ${JOURNAL},
+         cancel_reason is not null as "isCanceled",
+         ${epochMs('clock_timestamp()')} as "nowMs"
+       from hf.job
+       where ${HAS_NAME}
+         and status <> 'unmatched'`,
       [name, id],
     )
     if (row === undefined) throw notFound(run)
@@ -220,7 +280,10 @@ async function changeRun<T>(
   })
 }
 
-/** `compensating` and `compensated` mean that the run had already decided to compensate. */
+/**
+ * The result of a cancellation. `compensating` and `compensated` mean that the run had already decided to
+ * compensate.
+ */
 export type OperatorCancelResult =
   | Exclude<CancelWorkflowResult, 'not-found'>
   | 'compensating'
@@ -331,7 +394,13 @@ export function retryRun(
   })
 }
 
-/** After a business error, the old key would only return the same one. A declared compensation has to keep its key. */
+/**
+ * Clears the failed attempts of a step or of its compensation, so that it runs again at once.
+ *
+ * A call that received a business error gets a new `generation`, and with it a new idempotency key, because
+ * the old key would only return the same error. The exception is a compensation that the callee declares,
+ * which finds its call by the key. For a step with children, the new generation retries the failed jobs.
+ */
 function reset(journal: Journal, entry: Entry): void {
   const { compensating, generation = 0 } = entry
   const cleared = { setback: undefined, ...(compensating === undefined && { failure: undefined }) }
@@ -343,6 +412,7 @@ function reset(journal: Journal, entry: Entry): void {
   journal.set(entry, { ...cleared, ...(isNew && { ...renewed, generation: generation + 1 }) })
 }
 
+/** Records the outcome that an operator has established for a step, without running the step. */
 function assume(
   run: RunName,
   { journal, nowMs }: LockedRun,
@@ -372,7 +442,8 @@ function assume(
     throw refuse(
       run,
       `needs the result of step '${name}'`,
-      'Pass it as JSON with `--result`, or `--result null` if the function does not use it. Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
+      'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
+        'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
     )
   } else {
     journal.set(entry, { ...ended, output: result ?? '', failure: undefined, mayHaveEffect: true })

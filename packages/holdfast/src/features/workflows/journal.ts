@@ -1,5 +1,6 @@
 /**
  * The journal of one cycle of a run: an entry for each step that has begun. It does no I/O.
+ * A cycle is one pass through the workflow's function. A run has one cycle, and another for each call of `w.again`.
  *
  * Entries are never modified, so a copy of the journal is a cheap draft that is discarded if it cannot be saved.
  */
@@ -19,7 +20,7 @@ export interface Setback {
   readonly sinceMs: number
   /** The part of `retry.maxDuration` that has been used. */
   readonly retriedMs: number
-  /** Missing if only an operator can continue the step. */
+  /** When the next attempt is due. Missing if only an operator can continue the step. */
   readonly retryAtMs?: number | undefined
 }
 
@@ -28,26 +29,31 @@ export interface Children {
   /** The step's key, which each child has in its `parent`. */
   readonly key: string
   readonly started: number
-  /** The items that could not be started. */
+  /** The number of items that could not be started. */
   readonly invalid: number
+  /** True once the step has read all of its items. */
   readonly isExhausted: boolean
   /** True if completed workflows among them are compensated with this step. */
   readonly mayUndo: boolean
   /** The last item, as JSON text in this version of the child's input. */
   readonly after?: { readonly text: string; readonly version: number } | undefined
-  /** Set while the step waits for a child: the run's `wakes` before it last looked. */
+  /**
+   * The run's `wakes` before the step last checked its children. It is set while the step waits for a child,
+   * and the step checks again when `wakes` has changed.
+   */
   readonly seenWakes?: number | undefined
-  /** The step's `generation` when it last looked. */
+  /** The step's `generation` at that check. A difference means that an operator has retried the step since. */
   readonly generation?: number | undefined
 }
 
 /** A call or its compensation, which the callee recognizes by its idempotency key. */
 export interface Sent {
-  /** JSON text, which every attempt repeats. */
+  /** The input as JSON text. It is stored so that every attempt sends the same one. */
   readonly input?: string | undefined
   /** When the first attempt that may have had an effect was sent. */
   readonly sentAtMs?: number | undefined
   readonly mayHaveEffect?: boolean | undefined
+  /** True if the callee has responded with a business error. */
   readonly wasRefused?: boolean | undefined
 }
 
@@ -55,12 +61,12 @@ export interface Sent {
 export interface Entry extends Sent {
   readonly name: string
   readonly kind: StepKind | 'since'
-  /** The operation or the child. */
+  /** The name of the operation that the step calls, or of the child that it starts. */
   readonly target?: string | undefined
   readonly isPivot?: boolean | undefined
   /** Set if the step can be undone: the operation, or else `'function'`. */
   readonly compensation?: string | undefined
-  /** Steps are compensated in descending order of this. */
+  /** The order in which the steps began. They are compensated in the reverse order. */
   readonly position: number
   readonly startedAtMs: number
   readonly endedAtMs?: number | undefined
@@ -78,7 +84,10 @@ export interface Entry extends Sent {
   readonly failure?: StoredFailure | undefined
   /** The order in which the function received the outcomes. Missing until it has received this one. */
   readonly order?: number | undefined
-  /** True if a replay need not reach it, because it has followed a failure that was taken back. */
+  /**
+   * True if a replay need not reach this step. It ran in a `catch` or `finally` block after another step
+   * failed, and the planner has since reopened that other step (`#reopenUncaught` in `planner.ts`).
+   */
   readonly isDetached?: boolean | undefined
   readonly setback?: Setback | undefined
   readonly children?: Children | undefined
@@ -92,11 +101,13 @@ export interface Entry extends Sent {
 /** What is known about the cycle as a whole. */
 export interface Header {
   readonly cycle: number
-  /** Missing in the first cycle, which starts with the run. */
+  /** When the cycle started. Missing in the first cycle, which starts with the run. */
   readonly startedAtMs?: number | undefined
   /** The longest `timeout` of the releases that have started or continued the cycle. */
   readonly timeoutMs?: number | undefined
+  /** The state of the pivot: `sent` while it may have taken effect, and `passed` once it has succeeded. */
   readonly pivot?: 'sent' | 'passed' | undefined
+  /** Why the run is compensated. Missing while the run goes forward. */
   readonly failure?: StoredFailure | undefined
   /** The names of the first few steps in progress. */
   readonly steps?: readonly string[] | undefined
@@ -108,7 +119,10 @@ export interface Header {
 export interface Checkpoint extends Header {
   readonly entries?: readonly Entry[]
   readonly hasArchive?: boolean
-  /** Stands for the entries that a save has archived, so that only its repetition has the same text (S1 in `store.ts`). */
+  /**
+   * A hash of the checkpoint before this save archived its entries. A repeated save is recognized by the text
+   * of its checkpoint (S1 in `store.ts`), and without the hash two different saves could have the same text.
+   */
   readonly digest?: string
 }
 
@@ -124,7 +138,7 @@ export class Journal {
   readonly notices: Notice[] = []
   /** The numbers of the events that waits have taken. */
   readonly takenEvents: number[] = []
-  /** The steps that run again, so that what they have written is deleted. */
+  /** The steps that run again. The save deletes what their earlier attempts wrote to the output stream. */
   readonly restartedSteps: string[] = []
   /** The number of chunks that each step which has just succeeded has written. */
   readonly writtenChunks: Map<string, number> = new Map()

@@ -1,6 +1,11 @@
 /**
  * Decides what a run does next, from its function and its journal. It does no I/O.
  *
+ * A run goes forward until it fails: the planner gives the function the outcomes of the steps that have ended, and
+ * starts the steps that it asks for next. A run that has failed goes backward: the planner compensates its steps.
+ * The pivot is the step that cannot be undone, so after it a run only goes forward. `replay.ts` defines the two
+ * problems that park a run, a mistake and a misfit.
+ *
  * Invariants:
  *   P1. A step is identified by its name, never by its position.
  *   P2. A call, its input and its compensation are recorded before the call is sent, so no effect is forgotten.
@@ -53,9 +58,12 @@ export interface PendingEvent extends StoredEvent {
   readonly receivedAtMs: number
 }
 
-/** What others have asked of a run. */
+/** The events and the cancellation that have been sent to a run. */
 export interface Inbox {
-  /** Counts the changes, so that the worker cannot overlook one. */
+  /**
+   * Counts the run's events, cancellations and ended children. A save compares it with the stored count, and
+   * so notices one that has arrived after the inbox was read (S3 in `store.ts`).
+   */
   readonly wakes: number
   readonly cancelReason: string | null
   readonly events: readonly PendingEvent[]
@@ -66,21 +74,35 @@ export interface Circumstances {
   readonly source: ReplaySource
   readonly inbox: Inbox
   readonly startedAtMs: number
-  /** The database's current time lies between these two, so that no timer can end early. */
+  /**
+   * Bounds on the database's current time. A timer starts at `latestMs` and is compared with `earliestMs`, so
+   * it cannot end early.
+   */
   readonly now: { readonly earliestMs: number; readonly latestMs: number }
-  /** False if the worker wants to give up the run, so that nothing is recorded as sent. */
+  /**
+   * True if the plan may start steps. It is false when the worker is about to release the run, because the
+   * journal would then record calls as sent that this worker never sends.
+   */
   readonly mayStart: boolean
-  /** True if the plan commits with a step's transaction, which an event must not roll back. */
+  /**
+   * True if the plan is saved in the transaction of a step. Such a plan lets no wait time out. An event that
+   * arrived meanwhile would make the save fail (`dependsOnEvents`), and so roll back the step.
+   */
   readonly isInTransaction: boolean
-  /** False if the parent may still have to undo the run. */
+  /**
+   * True if the run may do what cannot be undone: start a pivot, or call `again`. It is false for a child
+   * whose parent may still have to compensate it.
+   */
   readonly mayCommit: boolean
 }
 
 /** What becomes of the run when the journal is saved. */
 export type Next =
+  /** With `continue`, the worker keeps the run and runs its steps. With `suspend`, it releases the run to wait. */
   | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
+  /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
-  /** Unless it needs an operator, it is offered again, because a deploy can repair it. */
+  /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
   | { readonly kind: 'park'; readonly reason: string; readonly needsOperator: boolean }
   | { readonly kind: 'finish'; readonly result: string }
   | { readonly kind: 'again'; readonly input: EncodedInput; readonly wakeAtMs: number }
@@ -88,11 +110,14 @@ export type Next =
 /** The result of planning. */
 export interface Plan {
   readonly next: Next
-  /** The function, which has received everything that the journal says it has. */
+  /** The execution of the function that matches the planned journal. The next plan continues it. */
   readonly replay: Replay
-  /** Steps and calls, which run concurrently, and at most one action that is a transaction. */
+  /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
   readonly actions: readonly Action[]
-  /** True if a timeout was decided, so that the plan is void if an event has arrived meanwhile. */
+  /**
+   * True if the plan lets a wait or the run time out. It must then not be saved if an event has arrived
+   * meanwhile.
+   */
   readonly dependsOnEvents: boolean
   /** True if the run's timeout has passed while steps were left. */
   readonly isOverdue: boolean
@@ -105,7 +130,10 @@ const EVENT_RECHECK_MS = { min: 1_000, max: 300_000 }
 
 const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
 
-/** Advances the journal as far as possible without I/O. It uses up `replay`, which must match the journal. */
+/**
+ * Advances the journal as far as possible without I/O. `replay` must match the journal. Planning advances it
+ * too, so the caller must continue with the `replay` of the result.
+ */
 export async function plan(
   journal: Journal,
   replay: Replay,
@@ -123,6 +151,7 @@ function isTimer(request: Request): request is TimerRequest {
   return request.kind === 'sleep' || request.kind === 'wait'
 }
 
+/** Returns what two executions of a deterministic function must agree on: the open steps, and how it has ended. */
 function outline({ open, ending }: Replay): unknown {
   return [
     open.map((each) => [each.name, each.kind, each.target, each.input]),
@@ -140,11 +169,16 @@ class Planner {
   readonly #circumstances: Circumstances
   #replay: Replay
   #actions: Action[] = []
+  /** The earliest future time that `#isDue` was asked about. */
   #wakeAtMs = Infinity
+  /** True if something is due now, whether or not this plan can start it. */
   #hasDueWork = false
   #dependsOnEvents = false
   #isOverdue = false
-  /** True if the next replay would hide the mistake, so that the run must not be offered again. */
+  /**
+   * True if a replay has differed from the function's first execution. The run then waits for an operator. A
+   * worker that tried it again would have only the replay, and would continue without noticing the mistake.
+   */
   #hasDiverged = false
 
   constructor(journal: Journal, replay: Replay, circumstances: Circumstances) {
@@ -177,7 +211,10 @@ class Planner {
     }
   }
 
-  /** The names are for readers, so they are saved only together with something else. */
+  /**
+   * Lists the steps in progress in the journal's header. The list is only for display, so it does not mark
+   * the journal as changed, and is saved with the next real change.
+   */
   #noteSteps(): void {
     const journal = this.#journal
     const { isChanged, entries } = journal
@@ -206,7 +243,10 @@ class Planner {
     return this.#cycleStartMs + timeoutMs
   }
 
-  /** Returns true if the time has come. Otherwise the run wakes up then. */
+  /**
+   * Returns true if a time has come, and is not after the run's timeout (P7). Otherwise it also makes the run
+   * wake up by that time.
+   */
   #isDue(atMs: number): boolean {
     if (atMs <= Math.min(this.#circumstances.now.earliestMs, this.#timeoutAtMs)) return true
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
@@ -219,6 +259,7 @@ class Planner {
     return { kind: 'park', reason, needsOperator: this.#hasDiverged }
   }
 
+  /** Parks the run if a step or a compensation has stopped, and will not be retried without an operator. */
   #parkForOperator(): Next | undefined {
     const halted = this.#journal.failingEntries.find(
       ({ setback, kind }) => setback.retryAtMs === undefined && kind !== 'wait',
@@ -229,11 +270,15 @@ class Planner {
     return { kind: 'park', reason, needsOperator: true }
   }
 
-  /** Returns how the attempt ends, unless the run has work left or has just failed. */
+  /**
+   * Plans a run that has not failed. Returns what becomes of the run, or `undefined` if it has work left or
+   * has just failed.
+   */
   async #forward(): Promise<Next | undefined> {
     const journal = this.#journal
     const { timeoutMs } = this.#circumstances.source.workflow
-    // A longer timeout is kept, so that a rollback does not compensate the run.
+    // The run keeps the longest `timeout` of any release that has worked on it. Otherwise rolling back to a
+    // release with a shorter one could time the run out, and compensate it.
     if ((timeoutMs ?? Infinity) > (journal.header.timeoutMs ?? Infinity))
       journal.setHeader({ timeoutMs })
     this.#replay.checkEventTypes(this.#circumstances.inbox.events.map(({ type }) => type))
@@ -243,6 +288,7 @@ class Planner {
     if (this.#isFailed) return undefined
     if (this.#replay.problem !== undefined) return this.#parkForMistake()
     const steps = this.#replay.open.filter((each) => !isTimer(each))
+    // A failed step whose error the function has caught is compensated before anything else starts (P6).
     const caught = journal.entries.findLast(
       (each) => each.failure !== undefined && each.order !== undefined && this.#needsUndo(each),
     )
@@ -255,6 +301,11 @@ class Planner {
     return this.#parkForOperator()
   }
 
+  /**
+   * Fails the run if the function has aborted it, if a step's error was not caught, or if the run is
+   * canceled. Once the pivot may have taken effect, the first two are mistakes, and a cancellation is not
+   * applied (P4).
+   */
   #decideFailure(): void {
     const journal = this.#journal
     const { ending, problem } = this.#replay
@@ -283,7 +334,8 @@ class Planner {
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
     const { open, ending } = this.#replay
-    // A timer that has lost a race is dropped when the function ends.
+    // No sleep or wait ends while the pivot is in progress (P4). One that is still open when the function
+    // ends has lost a race, and is dropped.
     const timers =
       ending === undefined && journal.header.pivot !== 'sent' ? open.filter(isTimer) : []
     const [ended] = open
@@ -301,14 +353,20 @@ class Planner {
     return true
   }
 
+  /** Adds an entry for each `w.since` that has returned true, so that it also does in every replay. */
   #recordChanges(): void {
     for (const name of this.#replay.changes)
       if (!this.#journal.get(name)) this.#journal.set(this.#create({ name, kind: 'since' }))
   }
 
   /**
-   * After the pivot, the run cannot act on a failure that ends its function, so that step is opened again. If steps in a `catch`
-   * or `finally` block have run meanwhile, only an operator can decide to repeat it. They keep their results, and never run twice.
+   * Reopens a step that has failed after the pivot, if the function has not caught its error. Returns true if
+   * it has reopened one.
+   *
+   * Such a run can be neither compensated nor finished. So the failure is removed from the journal, and a new
+   * replay waits for the step again. If steps in a `catch` or `finally` block have run since the failure,
+   * only an operator can decide to repeat the failed step. Those later steps keep their results, and never
+   * run twice.
    */
   async #reopenUncaught(): Promise<boolean> {
     const journal = this.#journal
@@ -338,7 +396,11 @@ class Planner {
     return true
   }
 
-  /** Does what a crash would do, so that a function which is not deterministic fails on its first run. */
+  /**
+   * Replaces the running function with a new replay, as a crash would, and reports a mistake if the two
+   * differ. The development tools ask for this after each step, so that a function which is not deterministic
+   * fails on its first run.
+   */
   async #continueFromReplay({ name }: Entry): Promise<void> {
     const live = this.#replay
     const replay = await Replay.of(this.#circumstances.source, this.#journal)
@@ -351,7 +413,9 @@ class Planner {
     }
     this.#hasDiverged = true
     live.reportMistake(
-      `After step '${name}', a replay of the function differs from its first run${variable ? ` in the variable \`${variable}\`` : ''}. Return a value from the step instead of assigning an outer variable, and read shared state only in steps`,
+      `After step '${name}', a replay of the function differs from its first run` +
+        `${variable ? ` in the variable \`${variable}\`` : ''}. ` +
+        'Return a value from the step instead of assigning an outer variable, and read shared state only in steps',
     )
   }
 
@@ -392,7 +456,10 @@ class Planner {
     return entry
   }
 
-  /** The time at which an event arrived decides, so the result does not depend on how late the worker is. */
+  /**
+   * Returns the first event that ends a wait. An event counts if it arrived by the timeouts of the wait and
+   * of the run, so the result does not depend on how late the worker is (P7).
+   */
   async #findEvent(
     { name, types, match }: TimerRequest,
     dueAtMs: number,
@@ -416,7 +483,8 @@ class Planner {
     const entry = journal.get(name)
     if (entry === undefined || (error ?? entry.setback) === undefined) return undefined
     if (error === undefined) return void journal.set(entry, { setback: undefined })
-    // Another release may be able to read it (P8).
+    // An event could not be read or matched. Record the error, and check again at growing intervals, because
+    // another release may be able to read the event (P8).
     const { sinceMs = now.earliestMs } = entry.setback ?? {}
     const { min, max } = EVENT_RECHECK_MS
     const retryAtMs = now.latestMs + Math.min(Math.max(min, now.earliestMs - sinceMs), max)
@@ -427,13 +495,20 @@ class Planner {
     return undefined
   }
 
-  /** A step that has lost a race can finish its attempt. To start or repeat it now could contradict what the function has done. */
+  /**
+   * Finishes the run, or begins its next cycle, after the function has ended.
+   *
+   * `steps` are still open, for example because they have lost a race. The run waits for those with an
+   * attempt in flight. Any other is a mistake, because to start or repeat it now could contradict what the
+   * function has done.
+   */
   async #end(steps: readonly Request[]): Promise<Next | undefined> {
     const { ending } = this.#replay
     const left = steps.find(({ name }) => this.#journal.get(name)?.isInFlight !== true)
     if (left !== undefined)
       throw workflowValues.invalidValue(
-        `The function has ended, but step '${left.name}' has not. Await every step. To limit its time, use its \`timeout\` and \`retry\` instead of a race`,
+        `The function has ended, but step '${left.name}' has not. Await every step. ` +
+          'To limit its time, use its `timeout` and `retry` instead of a race',
       )
     if (steps.length > 0) return undefined
     if (ending?.kind === 'returned')
@@ -441,11 +516,13 @@ class Planner {
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
     this.#assertMayCommit('`again`')
     const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
-    // An event can start a cycle before its time, which must not postpone all later ones.
+    // Cycles start at least a second apart. If an event has started this one early, count that second from
+    // now.
     const startMs = Math.min(this.#cycleStartMs, this.#circumstances.now.earliestMs)
     return { kind: 'again', input, wakeAtMs: startMs + CYCLE_MS_MIN }
   }
 
+  /** Fails the run because of its timeout, as soon as no call is in flight (P7). */
   #timeOut(): undefined {
     const { entries } = this.#journal
     this.#isOverdue = true
@@ -456,7 +533,10 @@ class Planner {
     this.#journal.fail({ reason: 'timeout', message })
   }
 
-  /** The first pivot waits until it is the only step left, and then holds up all others (P4). */
+  /**
+   * Returns the open steps that may start. The first pivot waits until only pivots are left, and no other
+   * step starts while it is in progress (P4).
+   */
   #startable(steps: readonly Request[]): readonly Request[] {
     if (this.#journal.header.pivot === 'passed') return steps
     const pivots = steps.filter(({ isPivot }) => isPivot)
@@ -466,12 +546,14 @@ class Planner {
     return sent === undefined ? pivots.slice(0, 1) : [sent]
   }
 
+  /** Plans the next attempt of a step, if one may start now. */
   async #start(request: Request): Promise<void> {
     const journal = this.#journal
     const known = journal.get(request.name)
     if (!this.#mayAttempt(request, known)) return
     if (request.isPivot === true) this.#assertMayCommit(`The pivot '${request.name}'`)
-    // Until the step may have had an effect, a corrected release can still change it.
+    // The entry is fixed once the step may have had an effect, or was refused. Until then it is rebuilt for
+    // each attempt, so that a corrected release can still change the step.
     const isFixed = known?.mayHaveEffect === true || known?.wasRefused === true
     let entry = isFixed
       ? known
@@ -489,6 +571,10 @@ class Planner {
     this.#add({ request, entry, isCompensation: false })
   }
 
+  /**
+   * Returns true if this plan can start an attempt of a step or of its compensation. The step must not be in
+   * flight, or waiting for a child or a retry.
+   */
   #mayAttempt(request: Request, entry: Entry | undefined): boolean {
     const { inbox, mayStart } = this.#circumstances
     if (entry?.isInFlight === true || entry?.children?.seenWakes === inbox.wakes) return false
@@ -498,7 +584,11 @@ class Planner {
     return mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))
   }
 
-  /** Returns what has to be recorded before a call is sent (P2), or halts the step if that is no longer safe. */
+  /**
+   * Returns what has to be recorded before a call is sent (P2). If the callee may have forgotten the
+   * idempotency key of an earlier attempt, a retry could repeat the effect. It then halts the step, and
+   * returns `undefined`.
+   */
   async #prepareCall(
     request: CallRequest,
     sent: Sent,
@@ -521,6 +611,10 @@ class Planner {
     return undefined
   }
 
+  /**
+   * Adds an attempt to the plan, and records it as in flight. A transaction needs no such record, because its
+   * effects commit together with its outcome.
+   */
   #add(action: Action): void {
     const journal = this.#journal
     const { request, entry, isCompensation } = action
@@ -535,6 +629,7 @@ class Planner {
     this.#actions.push({ ...action, entry: journal.set(entry, { isInFlight: true }) })
   }
 
+  /** Returns a new entry, without adding it to the journal. @throws HF_WORKFLOW_INVALID if the journal is full. */
   #create(request: Pick<Entry, 'name' | 'kind' | 'target' | 'isPivot' | 'compensation'>): Entry {
     const journal = this.#journal
     const { name, kind, target, isPivot, compensation } = request
@@ -545,7 +640,8 @@ class Planner {
     const isFull = journal.size >= JOURNAL.entriesMax || chars > JOURNAL.charsMax
     if (isFull && journal.get(name) === undefined && name !== ON_COMPENSATED)
       throw workflowValues.invalidValue(
-        `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. Use \`w.fanOut\` for many items, or \`w.again\` to repeat`,
+        `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. ` +
+          'Use `w.fanOut` for many items, or `w.again` to repeat',
       )
     const startedAtMs = this.#circumstances.now.earliestMs
     return {
@@ -562,11 +658,12 @@ class Planner {
   #assertMayCommit(subject: string): void {
     if (this.#circumstances.mayCommit) return
     throw workflowValues.invalidValue(
-      `${subject} cannot be undone, but the parent may still be compensated. Start this child with \`compensate: false\`, or after the parent's pivot`,
+      `${subject} cannot be undone, but the parent may still be compensated. ` +
+        "Start this child with `compensate: false`, or after the parent's pivot",
     )
   }
 
-  /** Adds the name of the step to an error of `work`, which is a mistake of the function. */
+  /** Runs `work`, and adds the name of the step to its error. `plan` reports that error as a mistake. */
   #checked<T>({ name }: Request, work: () => T): T {
     const rethrow = (cause: unknown): never => {
       throw workflowValues.invalidValue(`Step '${name}': ${describeProblem(cause)}`, cause)
@@ -580,16 +677,22 @@ class Planner {
     }
   }
 
+  /** True if a step has a compensation that still has to run (P3, P6). */
   #needsUndo(entry: Entry): boolean {
     const request = this.#replay.requests.get(entry.name)
     if (request?.compensation === undefined || entry.compensatedAtMs !== undefined) return false
     if (request.kind !== 'call') return mayNeedUndo(entry)
     if (request.compensate?.input === undefined)
       return mayNeedUndo(entry) || entry.wasRefused === true
-    // Repeating the call to learn its outcome would overrule the operator.
+    // This compensation needs the call's output, so `#undo` repeats a call whose outcome is unknown. If an
+    // operator has recorded that the call failed, repeating it would overrule that decision.
     return mayNeedUndo(entry) && entry.assumed !== 'failed'
   }
 
+  /**
+   * Plans a run that has failed. Once no attempt is in flight, it compensates the latest step that needs it
+   * (P3). After the last one, it runs `onCompensated` and finishes.
+   */
   async #backward(): Promise<Next | undefined> {
     const { entries } = this.#journal
     this.#wakeAtMs = Infinity
@@ -603,7 +706,7 @@ class Planner {
     return this.#parkForOperator()
   }
 
-  /** Returns false if it has run, or there is none. */
+  /** Plans `onCompensated` as a transaction. Returns false if it has already run, or the workflow has none. */
   #startOnCompensated(): boolean {
     const { source } = this.#circumstances
     const { onCompensated, job } = source.workflow
@@ -631,6 +734,7 @@ class Planner {
     return true
   }
 
+  /** Plans the next attempt to compensate a step, if one may start now. */
   async #undo(before: Entry): Promise<void> {
     const request = this.#replay.requests.get(before.name)
     assert(request !== undefined, 'a release that fits has reached every entry')
@@ -646,7 +750,9 @@ class Planner {
     if (request.kind !== 'call' || request.compensate === undefined)
       return this.#add({ request, entry, isCompensation: true, output })
     const { call, input } = request.compensate
-    // A declared compensation finds the call by its key. Any other cannot cancel a late call, so it needs the outcome first.
+    // A compensation that the callee declares has no `input`. It finds the call by its idempotency key, so it
+    // can be sent whatever became of the call. Any other compensation cannot stop a call that arrives late.
+    // If the outcome is unknown, the call itself is therefore repeated first.
     if (input === undefined || !hasOutput) {
       if (await this.#prepareCall(request, entry, request.operation, () => request.input))
         this.#add({ request, entry, isCompensation: input === undefined })

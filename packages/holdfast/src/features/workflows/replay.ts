@@ -49,7 +49,7 @@ export interface ReplaySource {
 }
 
 /** How the function has ended. A failure is that of the named step, which it has not caught. */
-export type Ending =
+export type FunctionOutcome =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'again'; readonly input: unknown }
   | { readonly kind: 'aborted'; readonly code: string }
@@ -105,7 +105,7 @@ class StepPromise {
 export class Replay {
   /** Every step that the function has asked for, in order. */
   readonly requests: Map<string, Request> = new Map()
-  ending: Ending | undefined
+  ending: FunctionOutcome | undefined
   /** Set if this release's code does not match the journal. It then cannot even compensate the run. */
   misfit: string | undefined
   /** What the function has thrown, if that is its mistake. */

@@ -55,7 +55,10 @@ export class RunReporter {
     return runInContext(this.#context, work)
   }
 
-  /** Runs one attempt of an action in its own span. Without an outcome, a transaction has committed or was not attempted. */
+  /**
+   * Runs one attempt of an action in its own span. `work` returns no outcome for a transaction that has
+   * committed or was not attempted.
+   */
   async inStep<T extends StepOutcome | undefined>(
     { entry, isCompensation }: Action,
     work: (scope: WorkflowScope) => Promise<T>,
@@ -113,9 +116,10 @@ export class RunReporter {
     if (next.kind === 'again') this.report({ change: 'repeated' })
     if (next.kind === 'finish')
       this.report({ change: journal.header.failure === undefined ? 'completed' : 'compensated' })
-    // A parked run is offered again and again.
+    // Report a parked run only when its reason changes, because workers try it again periodically.
     if (next.kind !== 'park' || next.reason === this.#options.claimed.error) return
-    // The test kit fails a test on an error, and a mistake can be gone when the run is offered again.
+    // Report a mistake in the function as an error too, which fails a test in the test kit. The test could
+    // otherwise pass, because the mistake may not recur when a worker tries the run again.
     if (replay.problem !== undefined && replay.misfit === undefined)
       this.reportError(undefined, replay.thrown ?? invalidValue(replay.problem), true)
     this.report({ change: 'stuck', detail: next.reason })

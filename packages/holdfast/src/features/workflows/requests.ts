@@ -23,7 +23,7 @@ type Work = (context: never) => unknown
 interface Common {
   readonly name: string
   readonly retry: RetryPolicy
-  /** As in `Entry`. */
+  /** This field and the next two are stored in the step's `Entry`. */
   readonly target?: string | undefined
   readonly isPivot?: boolean | undefined
   readonly compensation?: string | undefined
@@ -39,14 +39,14 @@ export interface FunctionRequest extends Common {
   readonly result?: Schema | undefined
 }
 
-/** A `call`. Without `input`, its compensation is the one that the callee declares. */
+/** A `call`. If `compensate` has no `input`, the compensation is the one that the callee declares. */
 export interface CallRequest extends Common {
   readonly kind: 'call'
   readonly operation: EdgeOperation
   readonly compensate: { readonly call: EdgeOperation; readonly input?: Work } | undefined
 }
 
-/** A `wait`, or a `sleep`, which has no types. */
+/** A `wait` for an event of one of the `types`, or a `sleep`, whose `types` are empty. */
 export interface TimerRequest extends Common {
   readonly kind: 'sleep' | 'wait'
   readonly until: Delay
@@ -184,7 +184,7 @@ export class RequestBuilder {
     return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined }
   }
 
-  /** Returns the operation's name. */
+  /** Checks that a step may call an operation, and returns the operation's name. */
   #checkOperation(reference: EdgeOperation): string {
     if (!this.#service.uses.some((edge) => edgeOperations(edge).includes(reference)))
       throw invalidValue("it calls an operation whose edge is not in the service's `uses`")
@@ -208,6 +208,7 @@ function assertUndoes(
       : typeof input === 'function' && call.operation.kind === 'command' && !compensates
   if (isValid) return
   throw invalidValue(
-    `\`compensate\` must be the declared compensation of '${operation.name}', or \`{ call, input }\` with another command`,
+    `\`compensate\` must be the declared compensation of '${operation.name}', ` +
+      'or `{ call, input }` with another command',
   )
 }

@@ -4,8 +4,10 @@
  * Invariants:
  *   S1. A save applies only if the attempt still owns the row, and the row has exactly the saves that the attempt
  *       knows of. Repeating a save whose outcome is unknown is therefore safe.
- *   S2. A save applies only if the plan knew whether the run is canceled. So each race with a cancellation has one winner.
- *   S3. A run that was woken after its worker last looked becomes ready instead of waiting. A timeout is not saved at all.
+ *   S2. A save applies only if the plan knew whether the run is canceled. So each race with a cancellation has one
+ *       winner.
+ *   S3. A run that was woken after its worker last read the inbox becomes ready instead of waiting. If the plan has
+ *       decided a timeout, the save does not apply at all, because the awaited event may have arrived in time.
  *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
  */
 import { hash } from 'node:crypto'
@@ -29,17 +31,23 @@ const CHECKPOINT_CHARS_MAX = 6_000
 
 /** The columns of one save. */
 interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
+  /** The number of saves before this one (S1). */
   readonly commits: number
+  /** The run's `wakes` when the worker last read the inbox (S3). */
   readonly seen_wakes: number
+  /** True if the plan knew of a cancellation (S2). */
   readonly is_cancel_seen: boolean
+  /** True if the plan has decided a timeout (S3). */
   readonly depends_on_events: boolean
   readonly checkpoint: string
   readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
   readonly wake_ms: number | undefined
   readonly priority: number
+  /** True if a step or a compensation has completed, which resets the count of crashes. */
   readonly has_advanced: boolean
   readonly error: string | undefined
   readonly failures: number
+  /** When the run's current problem began. */
   readonly since_ms: number | undefined
   readonly result: string | undefined
   /** The input of the next cycle, if `version` is set. */
@@ -90,20 +98,37 @@ export interface SaveOptions {
   /** The workflow's `timeout`, for the next cycle. */
   readonly timeoutMs: number | undefined
   readonly nowMs: number
-  /** For a parked run, when its problem began and when it is offered again. */
+  /** For a parked run, when its problem began and when a worker tries it again. */
   readonly parked: { readonly sinceMs: number; readonly untilMs: number }
 }
 
+/** Stores entries outside the run's row (S4). $1 is the row's ID, and $2 and $3 have each entry's name and JSON. */
 const ARCHIVE = `
   insert into hf.workflow_step (run, name, entry)
-  select $1::uuid, name, entry::json from unnest($2::text[], $3::text[]) as given(name, entry)
-  on conflict (run, name) do update set entry = excluded.entry`
+  select $1::uuid, name, entry::json
+  from unnest($2::text[], $3::text[]) as given(name, entry)
+  on conflict (run, name) do update
+  set entry = excluded.entry`
 
-// W3 in `output-writer.ts`.
-const ASSERT_CHUNKS = `select hf.assert_job_held(count(*) >= $3::int) from hf.workflow_output where run = $1::uuid and step = $2`
+/**
+ * Fails unless the step $2 of the run $1 still has the $3 chunks that it wrote to the output stream. A failover can
+ * lose chunks, and the step must then run again (W3 in `output-writer.ts`).
+ */
+const ASSERT_CHUNKS = `
+  select hf.assert_job_held(count(*) >= $3::int)
+  from hf.workflow_output
+  where run = $1::uuid
+    and step = $2`
 
+/** Deletes what the previous cycle of the run $1 has stored outside its row. */
 const BEGIN_CYCLE = `
-  with steps as (delete from hf.workflow_step where run = $1::uuid) delete from hf.workflow_output where run = $1::uuid`
+  with steps as (
+    -- Remove the archived entries of the journal.
+    delete from hf.workflow_step
+    where run = $1::uuid
+  )
+  delete from hf.workflow_output
+  where run = $1::uuid`
 
 /** Returns the save of a journal, which it may mark as archived. */
 export function toSave(journal: Journal, options: SaveOptions): Save {
@@ -156,7 +181,11 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   return { row, statements }
 }
 
-/** A run that has begun precedes its account's backlog, unless it is failing. */
+/**
+ * Returns the columns of a save that the work queue reads. A run in progress gets priority 1, so that it
+ * continues before its account's new runs start. A run with a failing step, or with a new cycle, gets no such
+ * priority.
+ */
 function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   const hasEnded = next.kind === 'finish' || next.kind === 'again'
   const [failing] = hasEnded
@@ -200,9 +229,13 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   return { ...columns, next_status: statuses[next.kind] }
 }
 
+/** Returns the SQL for one value of a save: a parameter in a single save, and a column of `given` in a group. */
 type Given = (column: keyof Row) => string
 
-/** Returns the columns that depend on the next status. A run that continues changes none with an index. */
+/**
+ * Returns the assignments that depend on the next status. A run that stays `running` changes no indexed
+ * column here, so that PostgreSQL need not write index entries for each step.
+ */
 function columnsByStatus(
   given: Given,
 ): Record<Row['next_status'], Readonly<Record<string, string>>> {
@@ -212,8 +245,10 @@ function columnsByStatus(
   const waiting = (status: string): Record<string, string> => ({
     ...released,
     status: `case when ${isWoken} then 'ready' else '${status}' end`,
-    wake_at: `case when ${isWoken} then clock_timestamp()
-      when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp()) end`,
+    wake_at: `case
+      when ${isWoken} then clock_timestamp()
+      when ${given('wake_ms')} is not null then greatest(${atMs(given('wake_ms'))}, clock_timestamp())
+    end`,
   })
   return {
     running: { crashes },
@@ -236,7 +271,10 @@ function columnsByStatus(
   }
 }
 
-/** Without a status, the assignments choose by `next_status`. */
+/**
+ * Returns all assignments of a save that leads to `status`. The saves of a group can have different statuses,
+ * so without that argument each assignment is a `case` on the `next_status` of its row.
+ */
 function assignmentsSql(given: Given, status?: Row['next_status']): string {
   const all = columnsByStatus(given)
   const choose = (column: string): string => {
@@ -250,19 +288,34 @@ function assignmentsSql(given: Given, status?: Row['next_status']): string {
     status === undefined
       ? [...columns].map((each) => [each, choose(each)])
       : Object.entries(all[status])
-  return `checkpoint = ${given('checkpoint')}, commits = ${given('commits')} + 1, error = ${given('error')}, failures = ${given('failures')},
-    retrying_since = ${atMs(given('since_ms'))}, setback_at = case when ${given('since_ms')} is not null then now() end,
+  return `checkpoint = ${given('checkpoint')},
+    commits = ${given('commits')} + 1,
+    error = ${given('error')},
+    failures = ${given('failures')},
+    retrying_since = ${atMs(given('since_ms'))},
+    setback_at = case when ${given('since_ms')} is not null then now() end,
     ${own.map((each) => each.join(' = ')).join(', ')}`
 }
 
+/** Returns the condition under which a save applies. */
 function guardSql(given: Given): string {
-  return `job.owner = ${given('owner')} and not job.is_canceled and (
-    job.commits = ${given('commits')} and (job.cancel_reason is not null) = ${given('is_cancel_seen')}
-      and (job.wakes = ${given('seen_wakes')} or not ${given('depends_on_events')})
-    or job.commits = ${given('commits')} + 1 and job.checkpoint::text = ${given('checkpoint')}::text)`
+  return `job.owner = ${given('owner')}
+    and not job.is_canceled
+    and (
+      -- Either the row is as the plan saw it (S1, S2, S3),
+      job.commits = ${given('commits')}
+        and (job.cancel_reason is not null) = ${given('is_cancel_seen')}
+        and (job.wakes = ${given('seen_wakes')} or not ${given('depends_on_events')})
+      -- or this same save has been applied already, and its response was lost.
+      or job.commits = ${given('commits')} + 1
+        and job.checkpoint::text = ${given('checkpoint')}::text
+    )`
 }
 
-/** Each status has its own statement, because PostgreSQL sets up every assignment and trigger for each execution. */
+/**
+ * Caches the statement of a single save for each next status. One statement for all statuses would be slower,
+ * because PostgreSQL sets up every assignment and trigger for each execution.
+ */
 const savesByStatus = new Map<
   string,
   { readonly text: string; readonly columns: readonly (keyof Row)[] }
@@ -271,6 +324,10 @@ const savesByStatus = new Map<
 const placeholder: Given = (column) =>
   `{${column}}::${column === 'checkpoint' ? 'text::' : ''}${TYPES[column]}`
 
+/**
+ * Returns the statement of a single save, and the column that each parameter holds. A status uses only some
+ * of the columns, so the text is built with `{column}` placeholders, and those that occur are then numbered.
+ */
 function buildSave(status: Row['next_status']): { text: string; columns: (keyof Row)[] } {
   const given = placeholder
   const key = `${given('name')}, ${given('tenant')}, ${given('id')}`
@@ -297,18 +354,29 @@ export function toStatements({ row, statements }: Save): readonly Statement[] {
 
 const field = (column: keyof Row): string => `given.${column}`
 
+/** Applies the saves of several runs, and skips those whose rows are locked. $1 is a JSON array of `Row`. */
 const SAVE_GROUP = `
-  update hf.job as job set ${assignmentsSql(field)}
+  update hf.job as job
+  set ${assignmentsSql(field)}
   from json_to_recordset($1::text::json) as given(${COLUMNS.map((each) => `${each} ${TYPES[each]}`).join(', ')}),
-    lateral (select ctid from hf.job where (name, tenant, id) = (given.name, given.tenant, given.id) for no key update skip locked) as locked
-  where job.ctid = locked.ctid and ${guardSql(field)} and ${isHeldSql('job.bucket')} returning given.id::text, given.owner`
+    lateral (
+      select ctid
+      from hf.job
+      where (name, tenant, id) = (given.name, given.tenant, given.id)
+      for no key update skip locked
+    ) as locked
+  where job.ctid = locked.ctid
+    and ${guardSql(field)}
+    and ${isHeldSql('job.bucket')}
+  returning given.id::text, given.owner`
 
-/** Applies the saves whose rows are not locked, with one commit, and returns them. They have no other statements. */
+/** Applies the saves whose rows are not locked, with one commit, and returns them. No save may have `statements`. */
 export async function saveGroup<S extends Save>(
   database: Database,
   saves: readonly S[],
 ): Promise<S[]> {
-  // The checkpoint is JSON already, and escaping it would cost both sides more than the rest of the row.
+  // The checkpoint is spliced in as the JSON that it already is. Escaping it as a string, and unescaping it
+  // in PostgreSQL, would cost more than the rest of the row.
   const texts = saves.map(
     ({ row: { checkpoint, ...rest } }) =>
       `${JSON.stringify(rest).slice(0, -1)},"checkpoint":${checkpoint}}`,
@@ -324,13 +392,31 @@ export async function saveGroup<S extends Save>(
   )
 }
 
+/**
+ * Selects the `Inbox` of a run, or no row if the attempt can no longer save the run.
+ *
+ * - $1, $2, $3: the name, the tenant and the ID of the run's row.
+ * - $4, $5: the owner of the lease, and the number of saves that it knows of (S1).
+ * - $6: the `wakes` of the inbox that the worker has. If that is unchanged, the events are not read.
+ */
 const READ_INBOX = `
-  select wakes, cancel_reason as "cancelReason", (select coalesce(json_agg(json_build_object('number', number, 'type', type,
-      'version', version, 'payload', payload, 'receivedAtMs', ${epochMs('received_at')}) order by number), '[]')
-    from hf.workflow_event where run = $3::uuid and wakes <> $6::int) as events
-  from hf.job where (name, tenant, id) = ($1, $2, $3::uuid) and owner = $4 and commits = $5 and not is_canceled`
+  select wakes, cancel_reason as "cancelReason",
+    (
+      select coalesce(json_agg(json_build_object(
+        'number', number, 'type', type, 'version', version, 'payload', payload,
+        'receivedAtMs', ${epochMs('received_at')}
+      ) order by number), '[]')
+      from hf.workflow_event
+      where run = $3::uuid
+        and wakes <> $6::int
+    ) as events
+  from hf.job
+  where (name, tenant, id) = ($1, $2, $3::uuid)
+    and owner = $4
+    and commits = $5
+    and not is_canceled`
 
-/** Returns what others have asked of a run, or `undefined` if the attempt can no longer save it (S1). */
+/** Returns the current inbox of a run, or `undefined` if the attempt can no longer save the run (S1). */
 export async function readInbox(
   database: Database,
   { name, tenant, id, owner }: Lease,

@@ -20,7 +20,7 @@ export interface TimelineStep {
     | 'interrupted'
     | 'compensating'
     | 'compensated'
-  /** Of a compensation, only the end is recorded. */
+  /** When the step began. Missing for a compensation, because the journal records only its end. */
   readonly startedAtMs: number | undefined
   readonly endedAtMs: number | undefined
   /** When a sleep or a wait in progress ends. */
@@ -49,7 +49,8 @@ export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
 function toStep(entry: Entry, isRunning: boolean): TimelineStep {
   const { name, kind, target = kind, isPivot = false, startedAtMs, endedAtMs } = entry
   const status = statusOf(entry, isRunning)
-  // After the pivot, a step that has failed waits for an operator.
+  // A step is open until the function receives its outcome. That includes a step that has failed after the
+  // pivot, and waits for an operator.
   const isOpen = isRunning && entry.order === undefined && entry.compensating === undefined
   const setback = isOpen ? entry.setback : undefined
   const dueAtMs = status === 'running' ? entry.dueAtMs : undefined

@@ -14,7 +14,7 @@ import { capture, isPlainObject, jsonOf, serialize } from '../../model/serializa
 const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()
 
-/** Its functions throw HF_WORKFLOW_INVALID. */
+/** The checks for the values of workflows, which throw HF_WORKFLOW_INVALID. */
 export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
 
 const { invalidValue, serializeBounded } = workflowValues
@@ -50,7 +50,7 @@ function replace(this: unknown, key: string, json: unknown): unknown {
 }
 
 function revive(_key: string, json: unknown): unknown {
-  // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.
+  // Fill the holes that `JSON.parse` leaves for `undefined` items, because `map` would skip them.
   if (Array.isArray(json)) return Array.from(json)
   if (!isPlainObject(json)) return json
   if ('~date' in json) return toDate(parseDateMs(String(json['~date'])) ?? NaN)
