@@ -61,8 +61,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',
-        original: '(select seq, id,',
-        replacement: '(select xmin::text::bigint as xid, seq, id,',
+        original: 'select seq, id,',
+        replacement: 'select xmin::text::bigint as xid, seq, id,',
       },
       {
         file: 'packages/holdfast/src/execution/outbox/reader.ts',

@@ -1,6 +1,6 @@
 /**
- * Measures the backlog of each edge, in the outbox and on the work queue, so that a producer can reject or drop events when too many are
- * pending.
+ * Measures the backlog of each edge, in the outbox and on the work queue, so that a producer can
+ * reject or drop events when too many are pending.
  *
  * With an unbounded outbox, a subscriber's outage eventually fills the producer's disk and takes
  * the producer down too. With a limit, the producer rejects new events first, or drops them if the
@@ -60,7 +60,7 @@ export interface Backlog {
   readonly isQueued: boolean
   /** The events with an active subscription on this edge, for example `orders.placed`. */
   readonly subscribed: readonly string[]
-  /** Present once the backlog has reached half of a limit. */
+  /** The accounts that L4 and L5 single out. They are measured once the backlog has reached half of a limit. */
   readonly accounts?: { readonly largest: LargestAccount; readonly oldest: OldestAccounts }
 }
 
@@ -234,41 +234,112 @@ function eventsOf(contract: Contract): readonly Event[] {
   return Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event')
 }
 
-/** A blocked event is as old as the first one with its key, at most. */
+/**
+ * Since when an event on the work queue has waited, or null if its age does not count (L3). Blocked events
+ * can be left out, because none is older than the first event with its key.
+ */
 const WAITING_SINCE = `case when status in ('scheduled', 'ready', 'running') then enqueued_at end`
 
-// Unlike `MEASURE`, this reads every row of the outbox, so it runs only while the backlog is large.
+/**
+ * Selects the account with the most pending events on an edge, and the three with the oldest (L4, L5). Unlike
+ * `MEASURE`, it reads the rows of the outbox and not only an index, so it runs only while the backlog is large.
+ *
+ * - $1: the number of events at which counting stops.
+ * - $2: the edge.
+ * - $3 to $6: its partitions and their watermarks (`heldParams`).
+ */
 const MEASURE_ACCOUNTS = `
   with account as materialized (
-    select coalesce(headers ->> 'account', '') as name, count(*)::int as events, min(since) as oldest from (
-      select each.* from ${heldSql(3)}, lateral (${selectPending('headers, case when due_at is null then created_at end as since')}) as each
-      union all select headers, ${WAITING_SINCE} from hf.waiting_event where name = $2 limit $1) as pending
-    group by 1)
-  select name as account, events, (select sum(events)::int from account) as total,
-    (select coalesce(json_agg(first order by "oldestMs" desc), '[]') from (
-      select name as account, extract(epoch from statement_timestamp() - oldest) * 1000 as "oldestMs"
-      from account where oldest is not null order by oldest, name limit 3) as first) as oldest
-  from (select * from account order by events desc, name limit 1) as largest`
+    -- The number and the age of the pending events of each account, in the outbox and on the work queue.
+    select coalesce(headers ->> 'account', '') as name, count(*)::int as events, min(since) as oldest
+    from (
+      select each.*
+      from ${heldSql(3)},
+        lateral (${selectPending('headers, case when due_at is null then created_at end as since')}) as each
+      union all
+      select headers, ${WAITING_SINCE}
+      from hf.waiting_event
+      where name = $2
+      limit $1
+    ) as pending
+    group by 1
+  )
+  select name as account, events,
+    (select sum(events)::int from account) as total,
+    (
+      select coalesce(json_agg(first order by "oldestMs" desc), '[]')
+      from (
+        select name as account, extract(epoch from statement_timestamp() - oldest) * 1000 as "oldestMs"
+        from account
+        where oldest is not null
+        order by oldest, name
+        limit 3
+      ) as first
+    ) as oldest
+  from (
+    select *
+    from account
+    order by events desc, name
+    limit 1
+  ) as largest`
 
-// Conditions on indexed columns alone allow an index-only count of the outbox. Counting stops at the limit,
-// which applies to all partitions together. The edges of other releases have no watermarks.
+/**
+ * Selects the `Backlog` of each edge of a producer.
+ *
+ * - $1: the number of events at which counting stops, for all partitions of an edge together.
+ * - $2: the name of the producer.
+ * - $3 to $6: the partitions of the edges that this release declares, and their watermarks (`heldParams`).
+ */
 const MEASURE = `
   with queue as materialized (
-    select * from ${heldSql(3)}
+    -- The partitions to measure. Those of the edges that only other releases declare have no watermarks.
+    select *
+    from ${heldSql(3)}
     union all
     select distinct edge, partition::smallint, 0, '${NO_WATERMARK.delayed}'::timestamptz
     from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as partition
-    where split_part(edge, '>', 1) = $2 and edge <> all($3::text[]))
-  select edges.edge, least(counted.events + waiting.events, $1)::int as events,
-    coalesce(extract(epoch from clock_timestamp() - least(oldest.since, waiting.since)) * 1000, 0)::float8 as "oldestMs",
-    waiting.events > 0 or (select 1 from hf.waiting_event_account_turn where name = edges.edge limit 1) is not null as "isQueued",
+    where split_part(edge, '>', 1) = $2
+      and edge <> all($3::text[])
+  )
+  select edges.edge,
+    least(counted.events + waiting.events, $1)::int as events,
+    coalesce(extract(epoch from clock_timestamp() - least(oldest.since, waiting.since)) * 1000, 0)::float8
+      as "oldestMs",
+    waiting.events > 0 or (select 1 from hf.waiting_event_account_turn where name = edges.edge limit 1) is not null
+      as "isQueued",
     array(select event from hf.subscription where edge = edges.edge) as subscribed
   from (select distinct edge from queue) as edges,
-    lateral (select count(*) as events from (
-      select 1 from queue as held cross join lateral (${selectPending('1')}) as each
-      where held.edge = edges.edge limit $1::bigint) as counted) as counted,
-    lateral (select min(created_at) as since from queue as held,
-      lateral (select created_at from hf.outbox where ${IS_READY} order by seq limit 1) as first
-      where held.edge = edges.edge) as oldest,
-    lateral (select count(*) as events, min(since) as since from (
-      select ${WAITING_SINCE} as since from hf.waiting_event where name = edges.edge limit $1) as each) as waiting`
+    lateral (
+      -- The number of rows in the outbox. The conditions use only indexed columns, which allows an index-only scan.
+      select count(*) as events
+      from (
+        select 1
+        from queue as held
+          cross join lateral (${selectPending('1')}) as each
+        where held.edge = edges.edge
+        limit $1::bigint
+      ) as counted
+    ) as counted,
+    lateral (
+      -- The oldest row in the outbox that is not delayed. It is the first such row of one of the partitions.
+      select min(created_at) as since
+      from queue as held,
+        lateral (
+          select created_at
+          from hf.outbox
+          where ${IS_READY}
+          order by seq
+          limit 1
+        ) as first
+      where held.edge = edges.edge
+    ) as oldest,
+    lateral (
+      -- The number and the age of the events on the work queue.
+      select count(*) as events, min(since) as since
+      from (
+        select ${WAITING_SINCE} as since
+        from hf.waiting_event
+        where name = edges.edge
+        limit $1
+      ) as each
+    ) as waiting`

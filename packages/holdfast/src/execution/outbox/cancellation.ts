@@ -32,9 +32,13 @@ export function withCancelable(insert: Statement, events: readonly CancelableEve
   if (events.length === 0) return insert
   const params = [...(insert.params ?? []), JSON.stringify(events)]
   const text = `with registered as (
+    -- Give each cancelable event the row that a cancellation and the relay compete for.
     insert into hf.cancelable_event (id, event, cancel_id, due_at)
-    select * from jsonb_to_recordset($${params.length}::text::jsonb)
-      as given(id text, event text, "cancelId" text, "dueAt" timestamptz)) ${insert.text}`
+    select *
+    from jsonb_to_recordset($${params.length}::text::jsonb)
+      as given(id text, event text, "cancelId" text, "dueAt" timestamptz)
+  )
+  ${insert.text}`
   return { text, params }
 }
 
@@ -105,28 +109,57 @@ export async function purgeCancelable(database: Database): Promise<boolean> {
 /** The condition of the index `outbox_cancelable`. */
 const IS_CANCELABLE = `headers -> 'cancelable' is not null`
 
+/** Cancels the events with the name $1 and the cancel ID $2. */
 const CANCEL = `
   with canceled as (
-    delete from hf.cancelable_event where event = $1 and cancel_id = $2 returning id),
+    -- Take the events that no relay has claimed yet.
+    delete from hf.cancelable_event
+    where event = $1
+      and cancel_id = $2
+    returning id
+  ),
   removed as (
-    delete from hf.outbox where ${IS_CANCELABLE} and id = any(array(select id from canceled))
-    returning edge)
+    -- Remove their outbox rows for all subscribers (Z1).
+    delete from hf.outbox
+    where ${IS_CANCELABLE}
+      and id = any(array(select id from canceled))
+    returning edge
+  )
   select (select count(*)::int from canceled) as count,
     (select string_agg(edge, ',') from removed) as edges`
 
+/** Claims the events with the IDs $1 for delivery. It skips those that a cancellation has locked (Z3). */
 const CLAIM = `
-  delete from hf.cancelable_event where id = any(array(
-    select id from hf.cancelable_event where id = any($1::text[]) for update skip locked))`
+  delete from hf.cancelable_event
+  where id = any(array(
+    select id
+    from hf.cancelable_event
+    where id = any($1::text[])
+    for update skip locked
+  ))`
 
-// Another relay may have made the claim. The lock makes this commit wait until a synchronous
-// standby has that claim too (`AWAIT_STANDBY` in `reader.ts`).
+/**
+ * Selects those of the IDs $1 whose events are claimed and still in the outbox (Z2).
+ *
+ * Another relay may have made the claim. The lock makes this commit wait until a synchronous
+ * standby has that claim too (`AWAIT_STANDBY` in `reader.ts`).
+ */
 const SELECT_CLAIMED = `
-  select id from hf.outbox where ${IS_CANCELABLE} and id = any($1::text[])
+  select id
+  from hf.outbox
+  where ${IS_CANCELABLE}
+    and id = any($1::text[])
     and not exists (select from hf.cancelable_event open where open.id = outbox.id)
   for key share skip locked`
 
 const PURGE = `
-  delete from hf.cancelable_event where id = any(array(
-    select id from hf.cancelable_event open where due_at < (select clock_timestamp())
+  delete from hf.cancelable_event
+  where id = any(array(
+    select id
+    from hf.cancelable_event open
+    where due_at < (select clock_timestamp())
       and not exists (select from hf.outbox where ${IS_CANCELABLE} and outbox.id = open.id)
-    order by due_at limit ${PURGE_ROWS_MAX} for update skip locked))`
+    order by due_at
+    limit ${PURGE_ROWS_MAX}
+    for update skip locked
+  ))`

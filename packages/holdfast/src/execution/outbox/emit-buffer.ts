@@ -143,12 +143,17 @@ export function createEmitter(
   return { emit, addAll, mark, collect }
 }
 
-/** Subscribers would otherwise receive an event that is missing from the stream's history. */
+/**
+ * Refuses to emit an event that belongs to a stream. Subscribers would otherwise receive an event that is
+ * missing from the stream's history.
+ */
 function assertNotInStream(streams: readonly Stream[], event: NamedOperation<Event>): void {
   const owner = streams.find(({ events }) => events.includes(event))
   if (owner === undefined) return
   throw new HoldfastError('HF_EVENT_INVALID', {
-    detail: `${event.contract}.${event.name} belongs to the stream '${owner.name}', so it cannot be emitted. Use \`streams.append\``,
+    detail:
+      `${event.contract}.${event.name} belongs to the stream '${owner.name}', so it cannot be emitted. ` +
+      'Use `streams.append`',
   })
 }
 

@@ -66,14 +66,18 @@ export class LongTransactionMonitor {
   }
 }
 
-// A role without pg_read_all_stats cannot see the sessions of other roles, so those are not
-// reported.
+/**
+ * Selects the oldest transaction that has held back vacuum for more than $1 milliseconds. A role without
+ * pg_read_all_stats cannot see the sessions of other roles, so those are not reported.
+ */
 const SELECT_OLDEST_TRANSACTION = `
   select pid, coalesce(nullif(application_name, ''), 'no name') as application, state,
     (extract(epoch from clock_timestamp() - xact_start) * 1000)::float8 as "ageMs"
   from pg_stat_activity
-  where datname = current_database() and pid <> pg_backend_pid()
+  where datname = current_database()
+    and pid <> pg_backend_pid()
     and (backend_xmin is not null or backend_xid is not null)
     and xact_start < clock_timestamp() - $1::float8 * interval '1 millisecond'
     and backend_type = 'client backend'
-  order by xact_start limit 1`
+  order by xact_start
+  limit 1`

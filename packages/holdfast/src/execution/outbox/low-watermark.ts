@@ -10,8 +10,8 @@
  * lower ones. However, a writer locks the outbox table before it allocates a `seq` and holds the
  * lock until its transaction ends. The algorithm therefore reads the sequence value and then the
  * holders of that lock. Once all of them have ended, every row up to that value is either visible
- * or rolled back. A delayed event is
- * never due before it is written, so the same reasoning applies to the database's clock.
+ * or rolled back. A delayed event is never due before it is written, so the same reasoning applies
+ * to the database's clock.
  *
  * Invariants:
  *   W1. No row is, or ever will be, below the watermark of its kind. It is at most the lowest row,
@@ -235,21 +235,41 @@ function nameOf({ edge, partition }: Partition): string {
  */
 const PREPARED = 'prepared'
 
-// An INSERT takes this lock before it allocates a `seq` and holds it until its rows are visible.
+/**
+ * Selects the transactions that are writing to the outbox. An insert takes this lock before it allocates a
+ * `seq`, and holds it until its rows are visible.
+ */
 const SELECT_WRITERS = `
   select distinct case when pid is null then '${PREPARED}' else virtualtransaction end as writer
   from pg_locks
-  where locktype = 'relation' and mode = 'RowExclusiveLock' and granted
+  where locktype = 'relation'
+    and mode = 'RowExclusiveLock'
+    and granted
     and relation = 'hf.outbox'::regclass
     and database = (select oid from pg_database where datname = current_database())`
 
-/** Unlike a cast to text, this does not depend on the session's `DateStyle`. */
+/** Formats a time in ISO 8601. Unlike a cast to text, this does not depend on the session's `DateStyle`. */
 const toIso = (time: string): string => `to_json(${time}) #>> '{}'`
 
+/** Returns the SQL for the lowest value of a column among the matching rows, but at most `settled` (W1). */
 const selectLowest = (column: string, condition: string, settled: string): string =>
-  `least(${settled}, (select ${column} from hf.outbox where ${condition} and ${column} < ${settled} order by 1 limit 1))`
+  `least(${settled}, (
+    select ${column}
+    from hf.outbox
+    where ${condition}
+      and ${column} < ${settled}
+    order by 1
+    limit 1
+  ))`
 
+/**
+ * Selects the new watermarks of some partitions.
+ *
+ * - $1, $2: a sequence value and a time whose writers have all ended.
+ * - $3 to $6: the partitions, and the watermarks from which to search (`heldParams`).
+ */
 const SELECT_WATERMARKS = `
-  select edge, partition, greatest(held.ready, ${selectLowest('seq', IS_READY, '$1::bigint')})::text as ready,
+  select edge, partition,
+    greatest(held.ready, ${selectLowest('seq', IS_READY, '$1::bigint')})::text as ready,
     ${toIso(selectLowest('due_at', IS_DELAYED, '$2::text::timestamptz'))} as delayed
   from ${heldSql(3)}`

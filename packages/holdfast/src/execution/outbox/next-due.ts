@@ -8,7 +8,10 @@ import { heldParams, heldSql, IS_DELAYED, IS_READY, type WatermarkLookup } from 
 /** The channel that relays listen on. Like a table's name, it differs between services. */
 export const OUTBOX_CHANNEL = 'hf.outbox'
 
-/** A later probe finds the events after this time, so this one need not skip those that were canceled. */
+/**
+ * How far ahead the query looks for delayed events. Without a bound, it would have to pass the index entries
+ * of all canceled events. A later query finds the events beyond the bound.
+ */
 const HORIZON = `now() + interval '1 minute'`
 
 /**
@@ -21,10 +24,26 @@ export function selectNextDue(
   bind: (value: unknown) => string,
 ): string {
   const rows = `hf.outbox where ${isOwnedSql()}`
-  return `(select min(least(
-      (select now() from ${rows} and ${IS_READY} order by seq limit 1),
-      (select due_at from ${rows} and ${IS_DELAYED} and due_at < ${HORIZON} order by due_at limit 1)))
-    from ${heldSql(heldParams(partitions, watermarkOf).map((each) => bind(each)))})`
+  return `(
+    select min(least(
+      (
+        select now()
+        from ${rows}
+          and ${IS_READY}
+        order by seq
+        limit 1
+      ),
+      (
+        select due_at
+        from ${rows}
+          and ${IS_DELAYED}
+          and due_at < ${HORIZON}
+        order by due_at
+        limit 1
+      )
+    ))
+    from ${heldSql(heldParams(partitions, watermarkOf).map((each) => bind(each)))}
+  )`
 }
 
 /**

@@ -20,6 +20,7 @@ import {
   isOwnedSql,
   queryWithRelaySettings,
   type Statement,
+  withoutIndex,
 } from '../../db/index.ts'
 import { claimForDelivery } from './cancellation.ts'
 import type { Partition } from './partition.ts'
@@ -109,12 +110,14 @@ export async function deleteAndFetch(
   // The query determines the row type.
   const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
   const { isReplicated = false, server = '' } = rows[0] ?? {}
-  // This scan may have skipped earlier messages with the same keys.
+  // The watermarks were from another server, so the scan may have skipped earlier messages with the same
+  // keys. Fetch again from the start.
   if (isValid?.(server) === false)
     return deleteAndFetch(database, { edge, partitions }, { limit, delivered: [] })
   const fetched = rows.filter(({ seq }) => seq !== null)
   const isComplete = fetched.length < limit && totalBytes(fetched) < FETCH_BYTES_MAX
-  // Neither a failover nor a cancellation can take back what is returned.
+  // Return only messages that can no longer be taken back: wait until they would survive a failover, and then
+  // claim those that could still be canceled.
   const mustWait = (isReplicated || database.verifyQuorum !== undefined) && fetched.length > 0
   if (database.awaitCommits !== undefined && fetched.length > 0) await database.awaitCommits()
   const durable = mustWait ? await keepReplicated(database, edge, fetched) : fetched
@@ -163,17 +166,24 @@ function buildDeleteStatement(edge: string, delivered: readonly OutboxRow[]): St
   return { text: DELETE_DELIVERED, params, isPlannedOnce: true }
 }
 
-// The subquery evaluates the time once. A direct call could return a different value for each row,
-// so PostgreSQL would have to read every row that is scheduled for later.
+/**
+ * Matches the delayed events that are due. The subquery evaluates the time once. A direct call could return a
+ * different value for each row, so PostgreSQL would have to read every row that is scheduled for later.
+ */
 const IS_DELAYED_AND_DUE = `${IS_DELAYED} and due_at <= (select clock_timestamp())`
 
 const exists = (condition: string): string =>
   `exists (select 1 from hf.outbox where ${condition} and ${isOwnedSql()})`
 
-// The conditions are separate subqueries so that each uses its own index.
+/**
+ * Selects the edges that have a due row in one of the partitions $1 to $4 (`heldParams`). The conditions are
+ * separate subqueries so that each uses its own index.
+ */
 const SELECT_DUE_EDGES = `
   select ${SERVER_SQL} as server, coalesce(json_agg(edge), '[]') as edges
-  from ${heldSql(1)} where ${exists(IS_READY)} or ${exists(IS_DELAYED_AND_DUE)}`
+  from ${heldSql(1)}
+  where ${exists(IS_READY)}
+    or ${exists(IS_DELAYED_AND_DUE)}`
 
 /**
  * The payload bytes that one fetch returns per partition. The message that crosses the limit is
@@ -181,34 +191,72 @@ const SELECT_DUE_EDGES = `
  */
 const FETCH_BYTES_MAX = 2_097_152
 
-const selectDue = (condition: string, order: string): string => `
-  (select seq, id, key, payload, ${PAYLOAD_BYTES_SQL} as bytes, headers, greatest(created_at, due_at) as due_at
-    from hf.outbox where ${condition} and ${isOwnedSql()} order by ${order} limit $1)`
+/** Selects the first $1 rows of a partition that meet a condition. */
+const selectDue = (condition: string, order: string): string => `(
+  select seq, id, key, payload, ${PAYLOAD_BYTES_SQL} as bytes, headers, greatest(created_at, due_at) as due_at
+  from hf.outbox
+  where ${condition}
+    and ${isOwnedSql()}
+  order by ${order}
+  limit $1
+)`
 
+/**
+ * Selects the next messages of an edge. If none is due, it returns one row that has only the `OutboxState`.
+ *
+ * - $1: the maximum number of messages per partition.
+ * - $2: the edge.
+ * - $3 to $6: the partitions and their watermarks (`heldParams`).
+ */
 const FETCH = `
   with fetched as materialized (
-    select partition, due.* from ${heldSql(3)}, lateral (
-      select *, sum(bytes) over (order by seq) - bytes as ahead
-      from (${selectDue(IS_READY, 'seq')} union all ${selectDue(IS_DELAYED_AND_DUE, 'outbox.due_at, seq')}) as either
-      order by seq limit $1) as due
-    where ahead < ${FETCH_BYTES_MAX})
+    -- The first due rows of each partition, delayed or not, up to the limits on their number and their bytes.
+    select partition, due.*
+    from ${heldSql(3)},
+      lateral (
+        select *, sum(bytes) over (order by seq) - bytes as ahead
+        from (
+          ${selectDue(IS_READY, 'seq')}
+          union all
+          ${selectDue(IS_DELAYED_AND_DUE, 'outbox.due_at, seq')}
+        ) as either
+        order by seq
+        limit $1
+      ) as due
+    where ahead < ${FETCH_BYTES_MAX}
+  )
   select current_setting('synchronous_standby_names') <> '' as "isReplicated", ${SERVER_SQL} as server,
     partition, seq::text, id, key, payload, bytes, headers,
     (extract(epoch from clock_timestamp() - due_at) * 1000)::float8 as "ageMs",
     key in (${selectWaitingKeys('$2::text', 'select distinct key from fetched')}) as "isBlocked"
-  from (select) as one left join fetched on true order by fetched.seq`
+  from (select) as one
+    left join fetched on true
+  order by fetched.seq`
 
+/** Matches rows of the edge $1. $2 and $3 have the partition and the `seq` of each row. */
 const IS_GIVEN = isListed('select $1::text, * from unnest($2::smallint[], $3::bigint[])')
 
-// A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
-// delivered then, a failover could lose the transaction that emitted an already delivered event.
-// Locking any row makes this commit wait until everything written before it is replicated.
 const FETCHED = `hf.outbox where ${IS_GIVEN}`
-const AWAIT_STANDBY = `
-  select id from ${FETCHED} and exists (select 1 from ${FETCHED} limit 1 for key share)`
 
-// `is true` makes PostgreSQL keep the IDs in a hashed set. Without it they would be joined, and an
-// array would be searched linearly for every row.
+/**
+ * Selects the IDs of the rows of `IS_GIVEN`, and waits until the synchronous standbys have them.
+ *
+ * A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
+ * delivered then, a failover could lose the transaction that emitted an already delivered event.
+ * Locking any row makes this commit wait until everything written before it is replicated.
+ */
+const AWAIT_STANDBY = `
+  select id
+  from ${FETCHED}
+    and exists (select 1 from ${FETCHED} limit 1 for key share)`
+
+/**
+ * Deletes the rows of `IS_GIVEN` that have one of the IDs $4 (Q5).
+ *
+ * The hint makes PostgreSQL keep the IDs in a hashed set. Without it they would be joined, and an
+ * array would be searched linearly for every row.
+ */
 const DELETE_DELIVERED = `
-  delete from hf.outbox where ${IS_GIVEN}
-    and (id in (select unnest($4::text[]))) is true`
+  delete from hf.outbox
+  where ${IS_GIVEN}
+    and ${withoutIndex('id in (select unnest($4::text[]))')}`

@@ -2,6 +2,7 @@
  * The SQL conditions that find the rows of a partition, starting at its low watermark
  * (`low-watermark.ts`). Each refers to the relation `held`, which has one row for each partition.
  */
+import { withoutIndex } from '../../db/index.ts'
 import type { Partition } from './partition.ts'
 
 /** Where the scan for each kind of row starts. No row of that kind is below it. */
@@ -19,8 +20,9 @@ export const NO_WATERMARK: Watermark = { ready: '0', delayed: '0001-01-01T00:00:
 export interface WatermarkLookup {
   (queue: Partition): Watermark
   /**
-   * Call it when reading the watermarks. The result says whether they hold on the server that then ran
-   * the scan, and discards them if not.
+   * Returns a check for the watermarks as they are now, so call it when you read them. The check takes the
+   * server that has run the scan. If the watermarks are from another server, it discards them and returns
+   * false (W4 in `low-watermark.ts`).
    */
   readonly validator?: () => (server: string) => boolean
 }
@@ -39,7 +41,7 @@ const HELD_COLUMNS = [
   ['delayed', 'text[]::timestamptz'],
 ] as const
 
-/** Returns the parameters of `heldSql`. */
+/** Returns the four parameters of `heldSql`: an array for each of `HELD_COLUMNS`. */
 export function heldParams(
   partitions: readonly Partition[],
   watermarkOf: WatermarkLookup,
@@ -64,7 +66,7 @@ export function heldSql(first: number | readonly string[]): string {
 /** Matches the rows of the partition that are not below the watermark of its ready rows. */
 export const IS_RECENT = 'edge = held.edge and partition = held.partition and seq >= held.ready'
 
-/** Matches those of them that have no due time. */
+/** Matches the rows of `IS_RECENT` that have no due time. */
 export const IS_READY: string = `${IS_RECENT} and due_at is null`
 
 /**
@@ -73,16 +75,24 @@ export const IS_READY: string = `${IS_RECENT} and due_at is null`
  * transaction changes at the same time, so its message is sent again.
  */
 export const isListed = (listed: string): string => `ctid = any(array(
-  select (select ctid from hf.outbox one where (one.edge, one.partition, one.seq) = (listed.edge, listed.partition, listed.seq))
-  from (${listed}) as listed(edge, partition, seq)))`
+  select (
+    select ctid
+    from hf.outbox one
+    where (one.edge, one.partition, one.seq) = (listed.edge, listed.partition, listed.seq)
+  )
+  from (${listed}) as listed(edge, partition, seq)
+))`
 
 /** Matches the delayed events, due or not. */
 export const IS_DELAYED =
   'edge = held.edge and partition = held.partition and due_at >= held.delayed'
 
-/** Selects each row of the partition once. `is true` keeps the planner from using the primary key. */
+/**
+ * Selects each row of the partition once: the recent rows by the primary key, and the older delayed events by
+ * the index of due times.
+ */
 export function selectPending(columns: string): string {
-  return [IS_RECENT, `${IS_DELAYED} and (seq < held.ready) is true`]
+  return [IS_RECENT, `${IS_DELAYED} and ${withoutIndex('seq < held.ready')}`]
     .map((condition) => `select ${columns} from hf.outbox where ${condition}`)
     .join(' union all ')
 }

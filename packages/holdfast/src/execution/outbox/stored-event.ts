@@ -50,5 +50,8 @@ export interface StoredEvent {
   readonly ageMs: number
 }
 
-/** The size of a large payload comes from its header, because measuring it would take longer than sending it. */
+/**
+ * The size of a row's payload in bytes. For a large payload it comes from the header, because measuring the
+ * payload would take longer than sending it.
+ */
 export const PAYLOAD_BYTES_SQL = `coalesce((headers ->> 'bytes')::int, octet_length(payload::text))`

@@ -187,29 +187,49 @@ async function changeWithRetries(
 
 function createLockTimeoutError(cause: HoldfastError): HoldfastError {
   return new HoldfastError('HF_DB_LOCK_TIMEOUT', {
-    detail: `the active subscriptions could not be changed for ${CHANGE_TIMEOUT_MS / 1_000} s, because a transaction that has emitted an event is still open`,
+    detail:
+      `the active subscriptions could not be changed for ${CHANGE_TIMEOUT_MS / 1_000} s, ` +
+      'because a transaction that has emitted an event is still open',
     fix: 'Find the transaction that holds a lock on hf.active_subscription in pg_locks, end it, and try again.',
     cause,
   })
 }
 
+/** The routes that a statement is given. $1 and $2 have the edge and the event type of each. */
 const INPUT_ROUTES = 'select * from unnest($1::text[], $2::text[])'
 
-// This reads the view rather than the table, so that the next start repairs the view if a restore
-// bypassed the trigger.
-const SELECT_ACTIVE = `select edge, event from hf.active_subscription where split_part(event, '.', 1) = $1`
+/**
+ * Selects the active subscriptions to the events of the service $1. It reads the view rather than the table,
+ * so that the next start repairs the view if a restore bypassed the trigger.
+ */
+const SELECT_ACTIVE = `
+  select edge, event
+  from hf.active_subscription
+  where split_part(event, '.', 1) = $1`
 
-// The rows are sorted so that two instances that start together cannot deadlock.
-const ACTIVATE = `insert into hf.subscription (edge, event) ${INPUT_ROUTES} order by 1, 2 on conflict do nothing`
+/** Activates the given routes. They are sorted so that two instances that start together cannot deadlock. */
+const ACTIVATE = `
+  insert into hf.subscription (edge, event)
+  ${INPUT_ROUTES}
+  order by 1, 2
+  on conflict do nothing`
 
 const RETIRE = `delete from hf.subscription where (edge, event) in (${INPUT_ROUTES})`
 
-// Locked rows are skipped because another instance is already recording their heartbeat.
+/** Records a heartbeat for the given routes, and selects every `ActiveSubscription` as it was before that. */
 const HEARTBEAT = `
   with confirmed as (
-    update hf.subscription set declared_at = clock_timestamp() where (edge, event) in (
-      select edge, event from hf.subscription where (edge, event) in (${INPUT_ROUTES})
-      for no key update skip locked))
+    -- Record the heartbeat. Locked rows are skipped because another instance is already recording theirs.
+    update hf.subscription
+    set declared_at = clock_timestamp()
+    where (edge, event) in (
+      select edge, event
+      from hf.subscription
+      where (edge, event) in (${INPUT_ROUTES})
+      for no key update skip locked
+    )
+  )
   select edge, event,
     declared_at < clock_timestamp() - interval '${ABANDONED_MS} milliseconds' as "isAbandoned"
-  from hf.subscription order by edge, event`
+  from hf.subscription
+  order by edge, event`

@@ -10,5 +10,8 @@ export const IDEMPOTENCY_KEY_SQL = `coalesce(context->>'idempotencyKey', id::tex
 /** Returns a UUID of version 8 (RFC 9562) that depends only on these JSON values. */
 export function deriveKey(...identity: readonly unknown[]): string {
   const digits = hash('sha256', JSON.stringify(identity))
-  return `${digits.slice(0, 8)}-${digits.slice(8, 12)}-8${digits.slice(12, 15)}-8${digits.slice(15, 18)}-${digits.slice(18, 30)}`
+  return (
+    `${digits.slice(0, 8)}-${digits.slice(8, 12)}-8${digits.slice(12, 15)}-` +
+    `8${digits.slice(15, 18)}-${digits.slice(18, 30)}`
+  )
 }

@@ -1,7 +1,10 @@
 /**
  * Keeps the receipts of a job or a run in its row, so that a caller that reads the row also reads its writes.
  *
- * Invariant: a receipt is stored with the transaction that emits its event, or before the call that returned it resolves.
+ * A receipt names an event that a read-your-writes query may have to wait for (`db/positions/receipts.ts`).
+ *
+ * Invariant: a receipt is stored with the transaction that emits its event, or before the call that returned it
+ * resolves.
  */
 import { PLACEHOLDER_SQL, RECEIPT_LIFETIME_MS } from '../../db/positions/index.ts'
 import { currentContext } from '../../telemetry/index.ts'
@@ -13,20 +16,29 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 
 type JobKey = Readonly<Record<'name' | 'tenant' | 'id', string>>
 
-/** A row keeps this many, and a placeholder for the older ones. */
+/** The number of receipts that a row keeps. One placeholder stands for all older ones. */
 export const RECEIPTS_MAX = 16
 
+/** Adds the receipts $4 to the job with the name $1, the tenant $2 and the ID $3. */
 const ADD_RECEIPTS = `
-  update hf.job set receipts = array(
-    select case when rank <= ${RECEIPTS_MAX} then receipt else ${PLACEHOLDER_SQL} end from (
+  update hf.job
+  set receipts = array(
+    select case when rank <= ${RECEIPTS_MAX} then receipt else ${PLACEHOLDER_SQL} end
+    from (
+      -- Number the stored and the new receipts, newest first. A receipt begins with its time.
       select receipt, row_number() over (order by receipt collate "C" desc) as rank
-      from (select distinct unnest(receipts || $4::text[]) as receipt) as merged) as ranked
-    where rank <= ${RECEIPTS_MAX + 1})
+      from (select distinct unnest(receipts || $4::text[]) as receipt) as merged
+    ) as ranked
+    where rank <= ${RECEIPTS_MAX + 1}
+  )
   where (name, tenant, id) = ($1, $2, $3::uuid)`
 
 /** The receipts of a row that have not expired, separated by commas, or null. A receipt begins with its time. */
-export const RECEIPTS_SQL: string = `(case when receipts is not null then (select string_agg(receipt, ',') from unnest(receipts) as receipt
-  where receipt collate "C" > lpad(to_hex((${epochMs('now()')})::bigint - ${RECEIPT_LIFETIME_MS}), 12, '0')) end)`
+export const RECEIPTS_SQL: string = `(case when receipts is not null then (
+  select string_agg(receipt, ',')
+  from unnest(receipts) as receipt
+  where receipt collate "C" > lpad(to_hex((${epochMs('now()')})::bigint - ${RECEIPT_LIFETIME_MS}), 12, '0')
+) end)`
 
 /** Gives the value of `RECEIPTS_SQL` to the caller of the current request. */
 export function passReceiptsOn(receipts: string | null | undefined): void {

@@ -48,7 +48,7 @@ export interface ScheduleStatus extends Pick<
 /** The result of each operation. */
 export interface ScheduleResults {
   'schedules.list': readonly ScheduleStatus[]
-  /** Those that were created at run time. `next` is the `after` of the next page. */
+  /** The schedules that were created at run time. `next` is the `after` of the next page. */
   'jobSchedules.list': {
     readonly schedules: readonly ScheduleStatus[]
     readonly next: string | null
@@ -94,10 +94,21 @@ async function listDeclared(call: OperationCall): Promise<readonly ScheduleStatu
   return all.toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-const SELECT_PAGE = `${SELECT_SCHEDULES} and name = $1 and (tenant, id) > ($2, $3) and ($4::text is null or tenant = $4)
-  order by tenant, id limit ${PAGE_ROWS + 1}`
+/**
+ * Selects a page of schedules, and one more to show whether another page follows.
+ *
+ * - $1: the job's name.
+ * - $2, $3: the tenant and the ID after which the page starts.
+ * - $4: the only tenant to list, or null for all.
+ */
+const SELECT_PAGE = `${SELECT_SCHEDULES}
+    and name = $1
+    and (tenant, id) > ($2, $3)
+    and ($4::text is null or tenant = $4)
+  order by tenant, id
+  limit ${PAGE_ROWS + 1}`
 
-/** These bytes sort as the primary key does. */
+/** Returns the position of a schedule in a list, as bytes that sort as the primary key does. */
 const positionOf = ({ tenant, id }: StoredSchedule): Buffer => Buffer.from(`${tenant}\0${id}`)
 
 async function listSchedules(call: OperationCall): Promise<ScheduleResults['jobSchedules.list']> {
@@ -153,7 +164,13 @@ function statusOf(stored: StoredSchedule, isPaused: boolean): ScheduleStatus['st
   return stored.unfinished === null ? 'waiting' : 'running'
 }
 
-const LOCK = `${SELECT_SCHEDULES} and name = $1 and tenant = $2 and id = $3 and ${IS_WRITABLE} for no key update`
+/** Locks one schedule. $1 is the job's name, $2 is the tenant, and $3 is the schedule's ID. */
+const LOCK = `${SELECT_SCHEDULES}
+    and name = $1
+    and tenant = $2
+    and id = $3
+    and ${IS_WRITABLE}
+  for no key update`
 
 /** Enqueues extra slots of the selected schedule, on the shard that has it, and returns them. */
 async function enqueue(

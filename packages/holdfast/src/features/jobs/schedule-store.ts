@@ -1,5 +1,5 @@
 /**
- * The statements that turn the slots of schedules into jobs.
+ * The statements that turn the slots of schedules into jobs. A slot is a time that a cron expression matches.
  */
 import { uuid, type World } from '../../base/world/index.ts'
 import {
@@ -8,6 +8,7 @@ import {
   epochMs,
   isHeldSql,
   isOwnedSql,
+  OPTIMIZATION_FENCE,
   queryByIndex,
   SERVICE_BUCKET,
   sqlTag,
@@ -30,7 +31,7 @@ export interface ScheduleCursor {
 
 /** A row of `hf.job_schedule`, and the database's time. */
 export interface StoredSchedule {
-  /** Identifies the row while it is locked. */
+  /** The row's `ctid`, which identifies the row while it is locked. */
   readonly location: string
   readonly name: string
   readonly tenant: string
@@ -38,7 +39,9 @@ export interface StoredSchedule {
   readonly bucket: number
   readonly cron: string
   readonly timeZone: string
+  /** The oldest slot that has been neither enqueued nor skipped. */
   readonly slotMs: number
+  /** When the scheduler next looks at the schedule. */
   readonly nextMs: number
   readonly lastSlotMs: number | null
   /** The last slot's job, until it has ended. `isRetrying` means that it waits after an error. */
@@ -52,36 +55,68 @@ export interface StoredSchedule {
   readonly nowMs: number
 }
 
+/** Follows `from`, and finds the job of the last slot of the schedule `stored`. */
 const LAST_JOB =
   'hf.job where (job.name, job.tenant, job.id) = (stored.name, stored.tenant, last_job)'
 
 /** Selects the `StoredSchedule`s that this shard owns. */
 export const SELECT_SCHEDULES: string = `
-  select stored.ctid::text as location, name, tenant, id, bucket, cron, time_zone as "timeZone", ${epochMs('slot_at')} as "slotMs",
-    ${epochMs('next_at')} as "nextMs", ${epochMs('last_slot_at')} as "lastSlotMs", ${epochMs('now()')} as "nowMs",
+  select stored.ctid::text as location, name, tenant, id, bucket, cron, time_zone as "timeZone",
+    ${epochMs('slot_at')} as "slotMs",
+    ${epochMs('next_at')} as "nextMs",
+    ${epochMs('last_slot_at')} as "lastSlotMs",
+    ${epochMs('now()')} as "nowMs",
     coalesce(error, (select case when not is_canceled then job.error end from ${LAST_JOB})) as error,
-    (select case when expires_at is null then json_build_object('id', job.id, 'ageMs', ${epochMs('now()')} - ${epochMs('enqueued_at')},
-      'isRetrying', status = 'scheduled' and job.error is not null) end from ${LAST_JOB}) as unfinished
-  from hf.job_schedule as stored where ${isOwnedSql()}`
+    (
+      select case when expires_at is null then json_build_object(
+        'id', job.id,
+        'ageMs', ${epochMs('now()')} - ${epochMs('enqueued_at')},
+        'isRetrying', status = 'scheduled' and job.error is not null
+      ) end
+      from ${LAST_JOB}
+    ) as unfinished
+  from hf.job_schedule as stored
+  where ${isOwnedSql()}`
 
-/** A SQL condition for changing a schedule. */
+/** True if this shard may change a schedule: it holds the row's bucket, and has checked which buckets it owns. */
 export const IS_WRITABLE: string = `${isHeldSql()} and (select hf.is_ownership_checked())`
 
 /** Returns a SQL expression for the time at which a schedule of these jobs is next due. */
 export function selectNextSlot(names: string): string {
-  return `(select min(next_at) from unnest(${names}::text[]) as wanted, lateral (select next_at from hf.job_schedule
-    where name = wanted and next_at is not null and ${isOwnedSql()} order by next_at limit 1) as first)`
+  return `(
+    select min(next_at)
+    from unnest(${names}::text[]) as wanted,
+      lateral (
+        select next_at
+        from hf.job_schedule
+        where name = wanted
+          and next_at is not null
+          and ${isOwnedSql()}
+        order by next_at
+        limit 1
+      ) as first
+  )`
 }
 
+/** Selects the new position of each cursor. $1 is a JSON array of `ScheduleCursor`. */
 const FIND_FIRST = `
-  select given.name, ${epochMs('least(next_at, now())')} as ms,
-    case when next_at <= now() then first.tenant else '' end as tenant, case when next_at <= now() then first.id else '' end as id,
+  select given.name,
+    ${epochMs('least(next_at, now())')} as ms,
+    case when next_at <= now() then first.tenant else '' end as tenant,
+    case when next_at <= now() then first.id else '' end as id,
     coalesce(${epochMs('next_at')} - ${epochMs('now()')}, 1000) as "dueInMs"
-  from json_to_recordset($1::text::json) as given(name text, ms float8, tenant text, id text) left join lateral (
-    select next_at, tenant, id from hf.job_schedule
-    where name = given.name and (next_at, tenant, id) >= (${atMs('given.ms')}, given.tenant, given.id)
-      and next_at < now() + interval '1 second' and ${isOwnedSql()}
-    order by next_at, tenant, id limit 1) as first on true
+  from json_to_recordset($1::text::json) as given(name text, ms float8, tenant text, id text)
+    left join lateral (
+      -- The first schedule at or after the cursor that is due within a second.
+      select next_at, tenant, id
+      from hf.job_schedule
+      where name = given.name
+        and (next_at, tenant, id) >= (${atMs('given.ms')}, given.tenant, given.id)
+        and next_at < now() + interval '1 second'
+        and ${isOwnedSql()}
+      order by next_at, tenant, id
+      limit 1
+    ) as first on true
   order by given.name ${sqlTag('job-poll')}`
 
 /** Moves each cursor to the first schedule that is due, or else to the present. It looks a second ahead. */
@@ -93,8 +128,15 @@ export async function advanceCursors(
   return (await queryByIndex<ScheduleCursor & { dueInMs: number }>(database, statement)).rows
 }
 
-const LOCK_DUE = `${SELECT_SCHEDULES} and name = $1 and (next_at, tenant, id) >= (${atMs('$2')}, $3, $4) and next_at <= now() and ${IS_WRITABLE}
-  order by next_at, tenant, id limit ${BATCH_ROWS} for no key update skip locked`
+/** Locks the due schedules that no other scheduler has locked. $1 to $4 are the fields of a `ScheduleCursor`. */
+const LOCK_DUE = `${SELECT_SCHEDULES}
+    and name = $1
+    and (next_at, tenant, id) >= (${atMs('$2')}, $3, $4)
+    and next_at <= now()
+    and ${IS_WRITABLE}
+  order by next_at, tenant, id
+  limit ${BATCH_ROWS}
+  for no key update skip locked`
 
 /** Locks a batch of the schedules that are due, from a cursor on. */
 export async function lockDue(
@@ -127,22 +169,54 @@ export function toSlotJob(
   return { location, id: uuid(random, clock.wallMs()), slotMs, idempotencyKey }
 }
 
+/** Cancels the last job of each schedule if that job still waits for a retry. $1 has each schedule's `location`. */
 const CANCEL_RETRYING = `
-  update hf.job set ${CANCEL_SQL} where ctid = any(array(
-    select found.ctid from unnest($1::text[]::tid[]) as location join hf.job_schedule as stored on stored.ctid = location,
-      lateral (select ctid, status from ${LAST_JOB} offset 0 for no key update skip locked) as found
-    where found.status = 'scheduled')) returning id::text`
+  update hf.job
+  set ${CANCEL_SQL}
+  where ctid = any(array(
+    select found.ctid
+    from unnest($1::text[]::tid[]) as location
+      join hf.job_schedule as stored on stored.ctid = location,
+      lateral (
+        select ctid, status
+        from ${LAST_JOB}
+        ${OPTIMIZATION_FENCE}
+        for no key update skip locked
+      ) as found
+    where found.status = 'scheduled'
+  ))
+  returning id::text`
 
-// The microseconds keep the order of a backfill. A job inherits the error of the one that it replaces, so
-// that the alerts see for how long the schedule has been failing.
+/**
+ * Inserts the jobs of some slots. $1 is a JSON array of `SlotJob`, and $2 is their retention in milliseconds.
+ *
+ * Each `wake_at` is a microsecond after the previous one, so that the jobs of a backfill start in order.
+ */
 const ENQUEUE = `
-  insert into hf.job (name, tenant, id, status, key, version, input, context, wake_at, retention_ms, bucket, account, error, retrying_since, setback_at)
+  insert into hf.job (
+    name, tenant, id, status, key, version, input,
+    context,
+    wake_at, retention_ms, bucket,
+    account,
+    error, retrying_since, setback_at
+  )
   select name, tenant, given.id, 'ready', key, version, input,
     context || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
-    now() + ordinality * interval '1 microsecond', $2::float8, bucket, coalesce(nullif(tenant, ''), context->'principal'->>'id', ''), replaced.*
-  from rows from (json_to_recordset($1::text::json) as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text, replaces uuid)) with ordinality as given
+    now() + ordinality * interval '1 microsecond', $2::float8, bucket,
+    coalesce(nullif(tenant, ''), context->'principal'->>'id', ''),
+    replaced.*
+  from rows from (
+      json_to_recordset($1::text::json)
+        as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text, replaces uuid)
+    ) with ordinality as given
     join hf.job_schedule as stored on stored.ctid = location
-    left join lateral (select job.error, retrying_since, setback_at from ${LAST_JOB} and replaces is not null offset 0) as replaced on true`
+    left join lateral (
+      -- A job inherits the error of the one that it replaces, so that alerts see how long the schedule has failed.
+      select job.error, retrying_since, setback_at
+      from ${LAST_JOB}
+        and replaces is not null
+      ${OPTIMIZATION_FENCE}
+    ) as replaced on true`
 
 /** Enqueues jobs with the input, the principal and the bucket of their schedules. */
 export async function enqueueSlots(
@@ -163,9 +237,14 @@ export interface ScheduleStep {
   readonly error?: string
 }
 
+/** Stores the next state of locked schedules. $1 is a JSON array of `ScheduleStep`. */
 const ADVANCE = `
-  update hf.job_schedule as stored set slot_at = ${atMs('"slotMs"')}, next_at = ${atMs('"nextMs"')}, error = given.error,
-    last_job = coalesce((job->>'id')::uuid, last_job), last_slot_at = coalesce(${atMs(`(job->>'slotMs')`)}, last_slot_at)
+  update hf.job_schedule as stored
+  set slot_at = ${atMs('"slotMs"')},
+    next_at = ${atMs('"nextMs"')},
+    error = given.error,
+    last_job = coalesce((job->>'id')::uuid, last_job),
+    last_slot_at = coalesce(${atMs(`(job->>'slotMs')`)}, last_slot_at)
   from json_to_recordset($1::text::json) as given(location tid, "slotMs" float8, "nextMs" float8, job json, error text)
   where stored.ctid = location`
 
@@ -178,7 +257,8 @@ export async function saveSteps(
   const replacing = planned.flatMap((each) => (each.job?.replaces ? each.location : []))
   const cancel = { text: CANCEL_RETRYING, params: [replacing] }
   const canceled = replacing.length > 0 ? (await queryByIndex<{ id: string }>(tx, cancel)).rows : []
-  // If a retry has become ready in the meantime, its schedule stays due.
+  // Drop each step whose failing job could not be canceled, for example because its retry has become ready in
+  // the meantime. That schedule stays due, and is planned again.
   const replaceable = new Set([undefined, ...canceled.map(({ id }) => id)])
   const steps = planned.filter((each) => replaceable.has(each.job?.replaces))
   await enqueueSlots(
@@ -190,18 +270,29 @@ export async function saveSteps(
   return steps
 }
 
-/** A declared schedule that has failed more often than this no longer interrupts a skip. */
+/** The number of retries of a declared schedule's job for which the simulator stops when it skips idle time. */
 const SIMULATED_FAILURES_MAX = 8
 
-/** Tells the simulator when the schedules are due, unless they wait for a job. Those with one expression are one group. */
+/**
+ * Tells the simulator when the schedules are due, unless they wait for a job. The schedules of a job that
+ * have the same expression and zone are reported as one row.
+ */
 export const JOB_SCHEDULE_DUE_WORK: DueWork = {
   table: 'hf.job_schedule',
   query: () => `
     select concat_ws(' ', 'schedules of job', name, cron, time_zone) as name, min(least(slot_at, next_at)) as due_at,
       count(*) as timers, null as detail, min(slot_at) as slot_at
-    from hf.job_schedule as stored where next_at is not null and error is null and ${isOwnedSql()}
-      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and expires_at is null)) group by 1
-    union all select concat('retry of ', name), wake_at, 1, null, enqueued_at from hf.job
-    where bucket = ${SERVICE_BUCKET} and status = 'scheduled' and failures <= ${SIMULATED_FAILURES_MAX}`,
+    from hf.job_schedule as stored
+    where next_at is not null
+      and error is null
+      and ${isOwnedSql()}
+      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and expires_at is null))
+    group by 1
+    union all
+    select concat('retry of ', name), wake_at, 1, null, enqueued_at
+    from hf.job
+    where bucket = ${SERVICE_BUCKET}
+      and status = 'scheduled'
+      and failures <= ${SIMULATED_FAILURES_MAX}`,
   recurring: { stop: 'update hf.job_schedule set next_at = null' },
 }

@@ -38,10 +38,10 @@ import { jobValues } from './values.ts'
 const POLL_MS = 1_000
 const TIMEOUT = { timeoutMs: 5_000 }
 
-/** Evaluating expressions blocks the event loop, so a batch ends after this time. */
+/** The longest time for planning one batch. It is short because evaluating expressions blocks the event loop. */
 const PLAN_MS_MAX = 20
 
-/** The delay for a schedule that this process cannot evaluate. Another may know its time zone. */
+/** The delay for a schedule that this process cannot evaluate. Another process may know its time zone. */
 const RETRY_MS = 60_000
 
 type Decision = SlotDecision & { readonly error?: string }
@@ -101,12 +101,13 @@ export class JobScheduler implements BackgroundWorker {
     return waitMs
   }
 
-  /** Returns false if it has advanced no schedule. */
+  /** Advances a batch of one job's due schedules. Returns false if it has advanced none. */
   async #runBatch(cursor: ScheduleCursor): Promise<boolean> {
     const job = this.#jobs.find(({ name }) => name === cursor.name)
     if (job === undefined || this.#loop.isStopping) return false
     this.#loop.markBusy()
-    // The slots of a pause count as missed.
+    // The schedules of a paused job are not advanced, so the slots during the pause count as missed
+    // afterward.
     const overrides = this.#context.operatorOverrides?.find(
       this.#nowMs,
       [jobOperation(this.#context.service.name, job)],
@@ -170,7 +171,9 @@ export class JobScheduler implements BackgroundWorker {
 
 function decide({ name, schedule, onFailed }: Job, stored: StoredSchedule): Decision {
   try {
-    // A job that is always replaced would never reach its `onFailed`.
+    // A schedule that was created at run time has no `missed` option. With `latest`, each slot replaces a job
+    // that is still failing, which might then never reach its `onFailed`. A job that has one therefore gets
+    // `all`.
     const policy = schedule ?? { missed: onFailed ? 'all' : 'latest', maxCatchUp: 1 }
     return decideSlot(parseSlots(name, stored), stored, policy)
   } catch (error) {

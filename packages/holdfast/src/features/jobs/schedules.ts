@@ -10,21 +10,45 @@ import { jobValues } from './values.ts'
 
 const { checkIdentifier, checkKey, invalidValue } = jobValues
 
-/** One statement copies the inputs of a whole batch, so large ones would delay other schedules. */
+/**
+ * The maximum size of a schedule's input. One statement copies the inputs of a whole batch of schedules to
+ * their jobs, so large inputs would delay other schedules.
+ */
 const INPUT_BYTES_MAX = 16 * 1024
 
+/** Matches one schedule. $1 is the job's name, $2 is the tenant, and $3 is the schedule's ID. */
 const IS_SELECTED = `name = $1 and tenant = $2 and id = $3 and ${IN_CURRENT_BUCKET}`
 
-const KEPT_OR_NEW_SLOT = `case when stored.slot_at <= clock_timestamp() or (stored.cron, stored.time_zone) = ($4, $5)
-  then stored.slot_at else excluded.slot_at end`
+/** The next slot of a replaced schedule. It keeps the old one if that is due, or if its times have not changed. */
+const KEPT_OR_NEW_SLOT = `case
+  when stored.slot_at <= clock_timestamp() or (stored.cron, stored.time_zone) = ($4, $5) then stored.slot_at
+  else excluded.slot_at
+end`
 
-// The bucket is part of the primary key, and a row from before sharding does not have the current one.
+/**
+ * Creates or replaces a schedule.
+ *
+ * - $1, $2, $3: see `IS_SELECTED`.
+ * - $4, $5: the cron expression and the time zone.
+ * - $6 to $9: the key, the version, the input and the context that each of its jobs gets.
+ * - $10: the first slot.
+ */
 const UPSERT = `
-  insert into hf.job_schedule as stored (name, tenant, id, cron, time_zone, key, version, input, context, slot_at, next_at, bucket)
-  values ($1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::int, $8::text::json, $9::text::jsonb, ${atMs('$10')}, ${atMs('$10')},
-    coalesce((select bucket from hf.job_schedule where ${IS_SELECTED} limit 1 for update), ${CURRENT_BUCKET}))
-  on conflict (name, tenant, id, bucket) do update set cron = $4, time_zone = $5, key = $6, version = $7,
-    input = excluded.input, context = excluded.context, error = null, slot_at = ${KEPT_OR_NEW_SLOT},
+  insert into hf.job_schedule as stored (
+    name, tenant, id, cron, time_zone, key, version, input, context,
+    slot_at, next_at, bucket
+  )
+  values (
+    $1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::int, $8::text::json, $9::text::jsonb,
+    ${atMs('$10')}, ${atMs('$10')},
+    -- Reuse the bucket of an existing row, because it is part of the primary key. A row that was written before
+    -- the service was sharded does not have the current bucket, and would otherwise be duplicated.
+    coalesce((select bucket from hf.job_schedule where ${IS_SELECTED} limit 1 for update), ${CURRENT_BUCKET})
+  )
+  on conflict (name, tenant, id, bucket) do update
+  set cron = $4, time_zone = $5, key = $6, version = $7,
+    input = excluded.input, context = excluded.context, error = null,
+    slot_at = ${KEPT_OR_NEW_SLOT},
     next_at = ${KEPT_OR_NEW_SLOT}`
 
 /** Creates or replaces a schedule. @throws HF_JOB_INVALID (effect none) */

@@ -17,7 +17,7 @@ export interface SlotDecision {
 /** With `missed: 'skip'`, a slot must be enqueued within this time. */
 const LATENESS_MS_MAX = 60_000
 
-/** A slot that waits for a job looks again after a quarter of that job's age, within these bounds. */
+/** Bounds the delay before a schedule checks its unfinished job again, which is a quarter of that job's age. */
 const RECHECK_MS = { min: 100, max: 60_000 }
 
 /** Applies the policy for missed slots. A slot that is enqueued beside an unfinished job replaces it. */

@@ -4,8 +4,8 @@
  *
  * Invariants:
  *   D1. A child exists if and only if its step has recorded it.
- *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. It then looks again. So no end is
- *       missed, although most children never touch their parent's row.
+ *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. The step then looks at its
+ *       children again. So no end is missed, although most children never touch their parent's row.
  *   D3. A step is compensated only after all of its children have stopped.
  */
 import { isHoldfastError } from '../../base/errors/index.ts'
@@ -40,7 +40,7 @@ import type { ChildRequest } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
 import { describeProblem, encodeResult, workflowValues } from './values.ts'
 
-/** One transaction of such a step. */
+/** The context of one transaction in which a step looks at its children. */
 export interface ChildLook extends Action<ChildRequest> {
   readonly serviceContext: ServiceContext
   readonly runtime: WorkflowRuntime
@@ -60,41 +60,70 @@ const PAGE_ITEMS = 500
 const { open, canceling, completed, failed } = CHILD_STATES
 const { invalidValue } = workflowValues
 
-/** Selects the step's children in some states, newest first. */
+/**
+ * Selects the step's children whose `CHILD_STATE_SQL` passes the comparison `states`, newest first within a state.
+ * In every statement of this file, $1 is the step's key.
+ */
 const childrenSql = (columns: string, states: string, limit: string): string => `
-  select ${columns} from hf.job where parent->>'key' = $1 and parent is not null and ${CHILD_STATE_SQL} ${states}
-  order by ${CHILD_STATE_SQL} desc, enqueued_at desc limit ${limit}`
+  select ${columns}
+  from hf.job
+  where parent->>'key' = $1
+    and parent is not null
+    and ${CHILD_STATE_SQL} ${states}
+  order by ${CHILD_STATE_SQL} desc, enqueued_at desc
+  limit ${limit}`
 
+/** Updates a page of the step's children in some states. */
 const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): string => `
-  update hf.job as job set ${assignments}
+  update hf.job as job
+  set ${assignments}
   where (name, tenant, id) in (${childrenSql('name, tenant, id', states, `${limit} for no key update`)})`
 
+/** Marks one unfinished child, so that its end wakes the parent (D2). It changes no row if all have ended. */
 const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
+
 const CANCEL_JOBS = changeSql(CANCEL_SQL, `= ${open}`)
+
+/** Asks unfinished runs to compensate, for the reason $2. */
 const CANCEL_RUNS = changeSql(cancelSql('$2'), `= ${open}`)
 
-// A completed run that may be undone has no pivot, so a replay finds all of its compensations.
+/**
+ * Puts completed runs back on the queue, canceled for the reason $2. A child that may be undone cannot have a pivot,
+ * so its next attempt replays the function and compensates every step.
+ */
 const UNDO_RUNS = changeSql(
   `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
   `= ${completed}`,
 )
 
+/** Turns canceled jobs into failed ones, so that `RETRY_JOBS` runs them again too. */
 const REOPEN_JOBS = changeSql(`is_canceled = false, status = 'failed'`, `= ${failed}`)
 const RETRY_JOBS = changeSql(RETRY_SQL, `= ${failed}`)
 
-// The checkpoint of a job is the application's value (T4 in `stored-json.ts`).
+/**
+ * Selects the newest failed child, and counts the failed children up to $2. It reads the checkpoint only of a run.
+ * That of a job holds application data, on which JSON operators can fail (T4 in `stored-json.ts`).
+ */
 const FIND_FAILED = `
   select count(*) over ()::int, coalesce(run_id, id::text) as id, error,
     case when run_id is not null then checkpoint->'failure'->>'code' end as code,
     case when status = 'completed' then 'compensated' else status end as status
-  from (${childrenSql('*', `= ${failed}`, '$2')}) as child limit 1`
+  from (${childrenSql('*', `= ${failed}`, '$2')}) as child
+  limit 1`
 
 const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
 
-// One more than a row keeps, which becomes the placeholder for the rest.
+/**
+ * Selects the newest receipts of the children. It reads one more than the parent's row keeps, and `addReceipts`
+ * turns that one into the placeholder for the rest.
+ */
 const READ_RECEIPTS = `
-  select distinct unnest(receipts) collate "C" as receipt from hf.job where parent->>'key' = $1 and parent is not null
-  order by 1 desc limit ${RECEIPTS_MAX + 1}`
+  select distinct unnest(receipts) collate "C" as receipt
+  from hf.job
+  where parent->>'key' = $1
+    and parent is not null
+  order by 1 desc
+  limit ${RECEIPTS_MAX + 1}`
 
 /** Looks at the step's children, and starts, cancels or compensates the next ones. */
 export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
@@ -123,6 +152,7 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
     seenWakes: undefined,
   }
   if (look.isCompensation) return undo(look, access, children)
+  // A new generation means that an operator has retried the step, which retries its failed jobs.
   if (request.workflow === undefined && entry.generation !== entry.children?.generation) {
     await query(look, REOPEN_JOBS)
     const { rowCount } = await query(look, RETRY_JOBS)
@@ -159,7 +189,8 @@ async function proceed(look: ChildLook, children: Children): Promise<StepOutcome
     const message =
       last === undefined
         ? `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
-        : `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
+        : `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ` +
+          `ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
     return { kind: 'child-failed', children, message, code: last?.code ?? undefined }
   }
   if (!isDone) return { kind: 'waiting', children: waiting }
@@ -182,7 +213,8 @@ async function startMore(
       ? await readPage(look, items, children)
       : items.slice(seen, seen + PAGE_ITEMS)
   const errors = inputs.length === 0 ? [] : await start(look, access, inputs, children)
-  // The function has computed that one input itself, so it has a bug.
+  // An item of a `fanOut` that cannot be started only counts as failed. For a `child` it is a mistake,
+  // because the function has computed that one input itself.
   if (kind === 'child' && errors.length > 0) throw invalidValue(describeProblem(errors[0]))
   if (errors.length > 0) look.onInvalid(errors[0])
   const counts = {
@@ -202,7 +234,8 @@ async function readPage(
   { after }: Children,
 ): Promise<readonly unknown[]> {
   const { job } = look.request
-  // A cursor in an old form would make `items` start again from the beginning.
+  // The last item is the cursor, and an earlier release may have stored it. It is upcast to the current
+  // version, because `items` could otherwise misread it and start again from the beginning.
   const json =
     after && workflowValues.upcastStored(job.input, job, after.text, after.version, 'the last item')
   const page = {
@@ -228,7 +261,7 @@ function lenient(_key: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value
 }
 
-/** An invalid item still has to serve as the cursor. */
+/** Returns an item as JSON text. It also accepts an invalid item, which may still have to serve as the cursor. */
 function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
   const { input } = request.job
   const captured = copy(input, item, 'stored')
@@ -262,7 +295,8 @@ async function start(
   ): Promise<Row[]> => {
     const rows: Row[] = []
     for (const [index, input] of inputs.entries()) {
-      // Two items can be equal, and after a restore another item can have the same position.
+      // A child's idempotency key depends on both the position and the content of its item. Two items can be
+      // equal, and after a restore another item can have the same position.
       const text = withoutMarks(textOf(look, input, captureForKey))
       const key = deriveKey(parent.key, started + invalid + index, text)
       await toRow(input, key).then(
@@ -308,7 +342,7 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   return { kind: 'waiting', children: { ...children, seenWakes: look.wakes } }
 }
 
-/** True if a look has failed because of the function, or needs another release. */
+/** True if `lookAtChildren` has failed because of a mistake in the function, or needs another release. */
 export function isChildMistake(error: unknown): boolean {
   return isHoldfastError(error, 'HF_WORKFLOW_INVALID')
 }

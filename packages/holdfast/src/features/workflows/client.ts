@@ -48,7 +48,10 @@ import { decodeResult, encodeInput, workflowValues } from './values.ts'
 /** One declared workflow, as one principal uses it in one transaction. */
 export interface RunAccess extends Pick<JobAccess, 'executor' | 'place'> {
   readonly workflow: Workflow
-  /** Set if a statement whose plan cannot go wrong can keep that plan. */
+  /**
+   * An executor that caches the plans of its statements, if the transaction has one. It is only for
+   * statements whose best plan does not depend on the data.
+   */
   readonly plannedOnce?: Executor
   readonly principal: (Pick<Principal, 'tenant'> & Partial<Principal>) | undefined
   /** Tells the workers, and reports the change of each of these runs. */
@@ -102,18 +105,31 @@ export function keyOf(
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
 }
 
-/** The SQL for a `WorkflowStatus`, or for `unmatched`. It never reads the checkpoint of a job (T4 in `stored-json.ts`). */
-export const STATUS_SQL = `(case when status = 'unmatched' or run_id is null then status when is_canceled then 'abandoned'
+/**
+ * The SQL for a `WorkflowStatus`, or for `unmatched`. The first branch also covers ordinary jobs, whose checkpoints
+ * hold application data on which JSON operators can fail (T4 in `stored-json.ts`).
+ */
+export const STATUS_SQL = `(case
+  when status = 'unmatched' or run_id is null then status
+  when is_canceled then 'abandoned'
   when status = 'completed' then case when error is null then 'completed' else 'compensated' end
-  when checkpoint->'failure' is null then 'running' else 'compensating' end)`
+  when checkpoint->'failure' is null then 'running'
+  else 'compensating'
+end)`
 
 /** The SQL for the `stuckReason` of a run. */
-export const STUCK_REASON_SQL: string = `(case when expires_at is null and not is_canceled
-  and (status = 'parked' or setback_at - retrying_since >= ${STUCK_AFTER_SQL}) then error end)`
+export const STUCK_REASON_SQL: string = `(case
+  when expires_at is null
+    and not is_canceled
+    and (status = 'parked' or setback_at - retrying_since >= ${STUCK_AFTER_SQL})
+  then error
+end)`
 
 /** The SQL condition for a row `job` that is no longer retained. */
 export const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
 const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED}`
+
+/** Matches the run whose `RunKey` is in $1, $2 and $3. */
 const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
 
 /** A run to start. */
@@ -157,16 +173,31 @@ export async function toRunRow(
 const STARTED_COLUMNS =
   'version, context, parent, retention_ms, account, checkpoint, key, input, status, wake_at, enqueued_at'
 
-// The microseconds keep the order of a batch. JSON is passed as text, which every driver leaves alone.
+/**
+ * Returns the insert of the runs that `given` selects, without its action on a conflict. Each `wake_at` gets
+ * one microsecond for each earlier run, so that a batch starts in order. JSON is passed as text, which no
+ * driver converts.
+ *
+ * - $1, $2, $3: the name of the workflow's job, the tenant and the version of the input.
+ * - $4: the `JobParent` as JSON, or null.
+ * - $5: the retention in milliseconds.
+ * - $6: the account.
+ * - $7: the first `Checkpoint` as JSON.
+ */
 const insertSql = (given: string): string => `
   insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS})
   select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text, $7::text::json,
     key, input::json, 'ready', clock_timestamp() + position * interval '1 microsecond', clock_timestamp()
-  from (${given}) as given(id, run_id, key, input, context, position) on conflict (name, tenant, id)`
+  from (${given}) as given(id, run_id, key, input, context, position)
+  on conflict (name, tenant, id)`
 
-// Setting up a scan of JSON would cost as much as inserting the run.
+/**
+ * Selects a single run. $8 to $12 are the ID of its row, its own ID, its key, its input and its context. They
+ * are separate parameters, because setting up a scan of JSON would cost as much as inserting the run.
+ */
 const ONE_RUN = 'select $8::text::uuid, $9::text, $10::text, $11::text, $12::text, 0'
 
+/** Selects several runs. $8 is a JSON array that has an array of the values of `ONE_RUN` for each. */
 const MANY_RUNS = `
   select (run->>0)::uuid, run->>1, run->>2, run->>3, run->>4, ordinality - 1
   from json_array_elements($8::text::json) with ordinality as runs(run)`
@@ -174,16 +205,32 @@ const MANY_RUNS = `
 const INSERT_ONE = `${insertSql(ONE_RUN)} do nothing returning id::text`
 const INSERT_MANY = `${insertSql(MANY_RUNS)} do nothing returning id::text`
 
-const REPLACE_UNMATCHED = `${insertSql(MANY_RUNS)} do update set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
-    bucket = excluded.bucket, expires_at = null
-  where job.status = 'unmatched' and job.expires_at > now() returning id::text, wakes > 0 as "hasEvents"`
+/** Like `INSERT_MANY`, but also starts the runs for which early events have created an `unmatched` row (C2). */
+const REPLACE_UNMATCHED = `${insertSql(MANY_RUNS)} do update
+  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+    bucket = excluded.bucket,
+    expires_at = null
+  where job.status = 'unmatched'
+    and job.expires_at > now()
+  returning id::text, wakes > 0 as "hasEvents"`
 
-// The events may have arrived before the service was sharded, and must move with their run.
+/**
+ * Puts the early events of the run $1 into the current bucket. They may have arrived before the service was
+ * sharded, and must move with their run.
+ */
 const ADOPT_EVENTS = 'update hf.workflow_event set bucket = default where run = $1::text::uuid'
 
+/**
+ * Deletes runs whose retention has ended, so that their IDs can be used again. $1 is the name of the
+ * workflow's job, $2 is the tenant, and $3 is a JSON array with the IDs of the rows.
+ */
 const DELETE_EXPIRED = `
-  delete from hf.job as job where name = $1 and tenant = $2 and id in (select json_array_elements_text($3::text::json)::uuid)
-    and ${IS_EXPIRED} returning hf.delete_run(id)::text`
+  delete from hf.job as job
+  where name = $1
+    and tenant = $2
+    and id in (select json_array_elements_text($3::text::json)::uuid)
+    and ${IS_EXPIRED}
+  returning hf.delete_run(id)::text`
 
 /** Starts runs, and returns those whose IDs are in use. */
 export async function insertRuns(
@@ -241,19 +288,29 @@ async function startRun(access: RunAccess, input: unknown): Promise<StartedWorkf
   const id = unqualifyId(row.run_id)
   if ((await insertRuns(access, [row])).taken.length === 0) return { id, isNew: true }
   const same = await access.executor.query(
-    `select 1 from hf.job where ${HAS_KEY} and context->>'fingerprint' = $4 and context->'principal'->>'id' is not distinct from $5`,
+    `select 1
+     from hf.job
+     where ${HAS_KEY}
+       and context->>'fingerprint' = $4
+       and context->'principal'->>'id' is not distinct from $5`,
     [...keyOf(access, id), row.fingerprint, access.principal?.id ?? null],
   )
   if (same.rowCount === 1) return { id, isNew: false }
   throw new HoldfastError('HF_WORKFLOW_CONFLICT', {
-    detail: `'${access.workflow.name}' was already started for the ID '${toStoredText(id)}' with a different input or by another user`,
+    detail:
+      `'${access.workflow.name}' was already started for the ID '${toStoredText(id)}' ` +
+      'with a different input or by another user',
   })
 }
 
-// The JSON is read as text, because an application's driver can have its own type parsers.
+/**
+ * Selects runs as `SnapshotRow`, with `more` columns. JSON is read as text, because an application's driver
+ * can have its own type parsers.
+ */
 const selectSnapshots = (more = ''): string => `
-  select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy", checkpoint::text, result::text,
-    ${RECEIPTS_SQL} as receipts, ${STUCK_REASON_SQL} as "stuckReason"${more} from hf.job as job`
+  select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy",
+    checkpoint::text, result::text, ${RECEIPTS_SQL} as receipts, ${STUCK_REASON_SQL} as "stuckReason"${more}
+  from hf.job as job`
 
 interface SnapshotRow {
   readonly id: string
@@ -266,6 +323,7 @@ interface SnapshotRow {
   readonly archivedStep?: string | null
 }
 
+/** A column that is null unless the run has an archived entry for the step named $4. */
 const ARCHIVED_STEP = `, (select name from hf.workflow_step where run = job.id and name = $4) as "archivedStep"`
 
 /** Returns a run. With `step`, it also says whether the run has reached that step. */
@@ -288,10 +346,25 @@ export async function readRun<Result>(
   return { ...toSnapshot<Result>(row), hasReachedStep }
 }
 
-// The IDs of a tenant share a prefix that ends with a slash, which precedes `0`.
+/**
+ * Selects a page of runs in the order of their IDs.
+ *
+ * - $1, $2: the name of the workflow's job, and the tenant.
+ * - $3: the ID after which the page starts.
+ * - $4: an upper bound of the tenant's IDs, which ends the scan, or null. Those IDs share a prefix that ends
+ *   with a slash, so the bound is that prefix with the next character, `0`, in place of the slash.
+ * - $5: the status, or null for any.
+ * - $6: the size of the page.
+ */
 const LIST = `${selectSnapshots()}
-  where name = $1 and tenant = $2 and run_id > $3 and ($4::text is null or run_id < $4) and ($5::text is null or ${STATUS_SQL} = $5)
-    and ${IS_VISIBLE} order by run_id limit $6::int`
+  where name = $1
+    and tenant = $2
+    and run_id > $3
+    and ($4::text is null or run_id < $4)
+    and ($5::text is null or ${STATUS_SQL} = $5)
+    and ${IS_VISIBLE}
+  order by run_id
+  limit $6::int`
 
 async function listRuns<Result>(
   { workflow, principal, executor }: RunAccess,
@@ -320,16 +393,21 @@ function toSnapshot<Result>(row: SnapshotRow): WorkflowSnapshot<Result> {
     status: row.status,
     startedBy: row.startedBy ?? undefined,
     steps,
-    // This workflow's function has returned it.
+    // The cast is safe because this workflow's function has returned the value.
     result: decodeResult(row.result) as Result,
     failure: failure && { ...failure, ...(failure.data !== undefined && { data }) },
     stuckReason: row.stuckReason ?? undefined,
   }
 }
 
-/** Returns the assignments that ask a run to compensate. That also gives one that crashes have parked another attempt. */
+/**
+ * Returns the assignments that ask a run to compensate. A run that is parked because of repeated crashes gets
+ * one more attempt, in which it can do so.
+ */
 export function cancelSql(reason: string): string {
-  return `cancel_reason = coalesce(cancel_reason, ${reason}), crashes = least(crashes, ${CRASHES_PARKED - 1}), ${wakeSql('true')}`
+  return `cancel_reason = coalesce(cancel_reason, ${reason}),
+    crashes = least(crashes, ${CRASHES_PARKED - 1}),
+    ${wakeSql('true')}`
 }
 
 /** Requests the compensation of a run. `reason` becomes the message of its failure. */
@@ -341,7 +419,11 @@ export async function cancelRun(
   const {
     rows: [run],
   } = await executor.query<{ status: WorkflowStatus; pivot: string | null }>(
-    `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot from hf.job as job where ${HAS_KEY} and ${IS_VISIBLE} for no key update`,
+    `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot
+     from hf.job as job
+     where ${HAS_KEY}
+       and ${IS_VISIBLE}
+     for no key update`,
     key,
   )
   if (run === undefined) return 'not-found'
@@ -375,21 +457,43 @@ async function send(
   })
 }
 
+/**
+ * Locks and wakes the run that an event is for, or creates its row as `unmatched` (C2). The new value of
+ * `wakes` becomes the number of the event.
+ *
+ * - $1, $2, $3: the `RunKey`.
+ * - $4: the ID of the run with its tenant.
+ * - $5: how long an `unmatched` row is kept after its latest event, in milliseconds.
+ */
 const LOCK_FOR_EVENT = `
-  insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at) values ($1, $2, $3::text::uuid, $4, 'unmatched', 1, ${inMs('$5')})
-  on conflict (name, tenant, id) do update set ${wakeSql()},
-    expires_at = case when job.status = 'unmatched' and job.expires_at > now() then excluded.expires_at else job.expires_at end
-  returning json_build_object('status', ${STATUS_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED})::text as run`
+  insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at)
+  values ($1, $2, $3::text::uuid, $4, 'unmatched', 1, ${inMs('$5')})
+  on conflict (name, tenant, id) do update
+  set ${wakeSql()},
+    expires_at = case
+      when job.status = 'unmatched' and job.expires_at > now() then excluded.expires_at
+      else job.expires_at
+    end
+  returning json_build_object(
+    'status', ${STATUS_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED}
+  )::text as run`
 
 const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
 
+/** Stores an event, unless the run's events have reached `EVENTS_MAX`. $1 to $5 are the listed columns. */
 const INSERT_EVENT = `
   insert into hf.workflow_event (run, number, type, version, payload)
-  select $1::text::uuid, $2::int, $3::text, $4::int, $5::text from hf.workflow_event where run = $1::text::uuid
-  having count(*) < ${EVENTS_MAX.count} and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes} returning number`
+  select $1::text::uuid, $2::int, $3::text, $4::int, $5::text
+  from hf.workflow_event
+  where run = $1::text::uuid
+  having count(*) < ${EVENTS_MAX.count}
+    and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}
+  returning number`
 
+/** Selects a row if the workflow whose job is named $1 has runs with a tenant, and none without one. */
 const HAS_ONLY_TENANTS = `
-  select where exists (select from hf.job where name = $1 and tenant > '')
+  select
+  where exists (select from hf.job where name = $1 and tenant > '')
     and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched')`
 
 /** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_INVALID */
@@ -424,11 +528,13 @@ export async function storeEvent(
     throw invalidValue(
       `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,
     )
-  // The event would wait for a run that never starts, while the run that it is meant for times out.
+  // Refuse an event without a tenant if every run has one. The event would otherwise wait for a run that
+  // never starts, while the run that it is meant for times out.
   const mayLackTenant = run.status === 'unmatched' && key[1] === '' && workflow.job.principal
   if (mayLackTenant && (await executor.query(HAS_ONLY_TENANTS, [key[0]])).rowCount > 0)
     throw invalidValue(
-      `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. Pass \`tenant\` to \`on\`, or send the event for a \`principal\` with the run's tenant`,
+      `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. ` +
+        "Pass `tenant` to `on`, or send the event for a `principal` with the run's tenant",
     )
   const { rowCount } = await executor.query(INSERT_EVENT, [
     key[2],
@@ -440,7 +546,9 @@ export async function storeEvent(
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
   if (rowCount === 0 && mayBeNeeded)
     throw new HoldfastError('HF_WORKFLOW_EVENTS_FULL', {
-      detail: `'${workflow.name}' with the ID '${toStoredText(id)}' already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
+      detail:
+        `'${workflow.name}' with the ID '${toStoredText(id)}' ` +
+        `already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
     })
   if (run.status === 'running') {
     await access.onChange('event-received', [runId], type)

@@ -21,7 +21,10 @@ export class GroupCommit {
     this.#database = database
   }
 
-  /** Returns false if the save may not have been applied. Alone, it can wait for its lock or get its own error. */
+  /**
+   * Applies a save with the next group. Returns false if it may not have been applied. The caller then
+   * repeats the save on its own, where it can wait for its row's lock or receive its own error.
+   */
   save(save: Save): Promise<boolean> {
     return new Promise((resolve) => {
       this.#pending.push({ ...save, resolve })

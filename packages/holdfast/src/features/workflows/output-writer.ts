@@ -2,9 +2,11 @@
  * Appends the chunks that steps write to a run's output stream.
  *
  * Invariants:
- *   W1. Only the attempt that owns the run writes, one batch at a time, so the chunks commit in the order of their numbers.
+ *   W1. Only the attempt that owns the run writes, one batch at a time, so the chunks commit in the order of their
+ *       numbers.
  *   W2. A step's chunks are saved before its result. A step that runs again deletes them in the save that starts it.
- *   W3. The result is saved only if the database has all of the step's chunks. After a failover has lost some, the step runs again.
+ *   W3. The result is saved only if the database has all of the step's chunks. After a failover has lost some, the
+ *       step runs again.
  */
 import { queryByIndex } from '../../db/index.ts'
 import { StoredValues } from '../../execution/background/index.ts'
@@ -17,16 +19,35 @@ const CHUNKS_MAX = 100_000
 
 const { invalidValue, serializeBounded } = new StoredValues('HF_WORKFLOW_INVALID', 16 * 1024)
 
+/** Selects the number of the last chunk of the run $1. */
 const SELECT_LAST =
   'select coalesce(max(number), 0) as last from hf.workflow_output where run = $1::uuid'
 
+/**
+ * Appends a batch of chunks, and fails unless the attempt still owns the run.
+ *
+ * - $1, $2, $3: the name, the tenant and the ID of the run's row.
+ * - $4: the owner of the lease.
+ * - $5: the number of the last chunk before the batch.
+ * - $6, $7: the step and the JSON text of each chunk.
+ */
 const APPEND = `
   with held as materialized (
-    select from hf.job where (name, tenant, id) = ($1, $2, $3::uuid) and owner = $4 and not is_canceled for share),
+    -- Lock the run if the attempt still owns it, so that no other worker takes it over meanwhile (W1).
+    select
+    from hf.job
+    where (name, tenant, id) = ($1, $2, $3::uuid)
+      and owner = $4
+      and not is_canceled
+    for share
+  ),
   appended as (
+    -- Store the chunks. They exist already if this batch is repeated after a lost response.
     insert into hf.workflow_output (run, number, step, data)
-    select $3::uuid, $5::int + place, step, data from held, unnest($6::text[], $7::text[]) with ordinality as given(step, data, place)
-    on conflict do nothing)
+    select $3::uuid, $5::int + place, step, data
+    from held, unnest($6::text[], $7::text[]) with ordinality as given(step, data, place)
+    on conflict do nothing
+  )
   select hf.assert_job_held(exists (select from held))`
 
 /** The stream of one attempt of a step. */
@@ -50,7 +71,7 @@ export interface OutputOptions {
   readonly serviceContext: ServiceContext
   readonly workflow: Workflow
   readonly lease: Lease
-  /** Repeats a write while the database is away. */
+  /** Repeats a write while the database is unavailable. */
   readonly persist: <T>(write: () => Promise<T>) => Promise<T>
   readonly onSaved: () => void
 }
@@ -82,7 +103,7 @@ export class OutputWriter {
         added = Promise.all([serialized, added]).then(([{ text = 'null' }]) =>
           batches.add(this.#add(step, text)),
         )
-        // `close` throws the error.
+        // This only prevents an unhandled rejection. `close` throws the error.
         added.catch(() => undefined)
       },
       count: () => count,
@@ -112,7 +133,7 @@ export class OutputWriter {
     return this.#batch
   }
 
-  /** Chunks keep joining the batch until the previous one has been written. */
+  /** Writes the current batch as soon as the previous one has been written. Until then, chunks keep joining it. */
   #flush(): void {
     const batch = this.#batch
     if (batch === undefined) return

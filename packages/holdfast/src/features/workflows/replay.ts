@@ -2,6 +2,10 @@
  * Runs a workflow's function against a journal. The function only asks for steps, and nothing here runs one or
  * does I/O. So the worker and the check of a deploy use the same code.
  *
+ * Two kinds of problem stop a run. A mistake is a bug in the function, such as a thrown error or a step that is not
+ * awaited. A misfit means that this release does not match what the run has stored, for example because a step was
+ * renamed. A run with a mistake can still be canceled and compensated, but a run with a misfit cannot.
+ *
  * Invariants:
  *   R1. Outcomes reach the function one at a time, in their stored order, by the same code when they are new and
  *       when they are replayed. `Promise.race` therefore has the same winner each time.
@@ -48,7 +52,7 @@ export interface ReplaySource {
   readonly version: number
 }
 
-/** How the function has ended. A failure is that of the named step, which it has not caught. */
+/** How the function has ended. `failed` means that it has not caught the error of the named step. */
 export type FunctionOutcome =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'again'; readonly input: unknown }
@@ -63,15 +67,18 @@ export interface StoredEvent {
   readonly version: number
 }
 
-/** The function logs nothing, so it belongs to no trace. */
+/** The empty trace in which the function runs. It needs no real one, because it logs nothing outside its steps. */
 const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined }
 
-/** Begins the reason for which a run with a `misfit` is parked. */
+/** The start of the reason that is stored when a run is parked because of a misfit. */
 export const CANNOT_CONTINUE = 'This release cannot continue the run. '
 
 const GUARD_IT = 'Guard the change with `w.since`, or keep the old code until its runs have ended'
 
-// A replay would repeat the rejection in every process that claims the run, and in the check at startup.
+/**
+ * Passes the function's unhandled rejections to `#onUnhandled`, so that they do not end the process. Every
+ * process that claims the run or checks it at startup would replay the same rejection, and crash too.
+ */
 const watchRejections = rejectionWatcher(() => currentContext()?.workflowScope?.onUnhandled)
 
 /** The promise of a step, which notices whether the function uses it. */
@@ -106,7 +113,7 @@ export class Replay {
   /** Every step that the function has asked for, in order. */
   readonly requests: Map<string, Request> = new Map()
   ending: FunctionOutcome | undefined
-  /** Set if this release's code does not match the journal. It then cannot even compensate the run. */
+  /** How this release differs from the journal, if it does. The release then cannot even compensate the run. */
   misfit: string | undefined
   /** What the function has thrown, if that is its mistake. */
   thrown: unknown
@@ -117,10 +124,14 @@ export class Replay {
   }
   readonly #open = new Map<string, { request: Request; promise: StepPromise }>()
   readonly #unreached: Map<string, Entry>
+  /** What `since` has returned, by the name of its entry. */
   readonly #changes = new Map<string, boolean>()
+  /** The step of each error that `deliver` has thrown into the function. */
   readonly #failedSteps = new Map<unknown, string>()
   readonly #hasPassedPivot: boolean
+  /** The promises that the function has received since it last waited. It must await each of them. */
   #newPromises: StepPromise[] = []
+  /** True from the start or a delivery until the function waits again. Only then may it ask for steps. */
   #isRunning = true
   /** True while the function may be at a line that an earlier execution has passed. */
   #isPast: boolean
@@ -153,7 +164,8 @@ export class Replay {
     if (missed !== undefined)
       replay.misfit ??=
         replay.#scope.mistake ??
-        `The run has the step '${missed.name}', but the function ${instead === undefined ? 'ends' : `asks for '${instead}'`} before it. ${GUARD_IT}`
+        `The run has the step '${missed.name}', but the function ` +
+          `${instead === undefined ? 'ends' : `asks for '${instead}'`} before it. ${GUARD_IT}`
     return replay
   }
 
@@ -177,7 +189,10 @@ export class Replay {
     return [...this.#changes.keys()].filter((name) => this.#changes.get(name))
   }
 
-  /** An event whose type was renamed would never end the wait that it was sent for. */
+  /**
+   * Reports a mistake if the run holds an event whose type the workflow no longer declares. If the type was
+   * renamed, the event would otherwise never end the wait that it was sent for.
+   */
   checkEventTypes(types: readonly string[]): void {
     const unknown = types.find((each) => !Object.hasOwn(this.#source.workflow.events, each))
     if (unknown !== undefined)
@@ -222,7 +237,7 @@ export class Replay {
       return decodeValue(request.job, 'result', output || null)
     const value = decodeResult(output)
     if (request?.kind === 'wait' && value !== undefined)
-      // `Planner` has stored an event.
+      // The cast is safe because the planner stores the event as the output of its wait.
       return parseEvent(this.#source.workflow, value as StoredEvent)
     if (request?.kind === 'call' && isTransformed !== true && assumed !== 'succeeded')
       return parseOutput(request, value)
@@ -253,11 +268,18 @@ export class Replay {
     if (this.ending !== undefined || this.problem !== undefined) return
     this.thrown = error
     this.reportMistake(
-      `The function threw ${describeError(error)}. Fix it and deploy. To fail the run on purpose, call \`w.abort(code)\``,
+      `The function threw ${describeError(error)}. Fix it and deploy. ` +
+        'To fail the run on purpose, call `w.abort(code)`',
     )
   }
 
-  /** The function may still await a helper whose step has failed. Any other error is a bug, even if the run has moved on. */
+  /**
+   * Handles the rejection of a promise that the function has not awaited, such as that of an async helper.
+   * Returns true if it has reported a mistake.
+   *
+   * The error of a failed step is not a mistake, because the function may await the helper later. Any other
+   * error is one, even if the function has continued past the helper.
+   */
   #onUnhandled(error: unknown): boolean {
     if (this.#failedSteps.has(error) || this.ending?.kind === 'aborted') return false
     if (this.problem !== undefined) return false
@@ -265,6 +287,7 @@ export class Replay {
     return true
   }
 
+  /** Lets the function run until it ends or waits, and checks that it waits for its steps and nothing else. */
   async #runUntilBlocked(): Promise<void> {
     watchRejections()
     await drainMicrotasks()
@@ -298,8 +321,10 @@ export class Replay {
       )
   }
 
+  /** Registers a step that the function asks for, and compares it with the journal's entry of that name. */
   #request(given: string, build: (name: string) => Request): StepPromise {
-    // A name can include a part of the input. `build` rejects one that is not a string.
+    // A name can include a part of the input, so it is converted to text that PostgreSQL can store. `build`
+    // rejects a name that is not a string.
     const name = typeof given === 'string' ? toStoredKey(given) : given
     const subject = `Step '${name}'`
     this.#assertInFunction(subject)
@@ -323,6 +348,7 @@ export class Replay {
     return promise
   }
 
+  /** Returns the object `w` that the function receives. */
   #steps(): object {
     const { service, workflow, runId, principal } = this.#source
     const build = new RequestBuilder(service, workflow)
@@ -359,7 +385,10 @@ export class Replay {
     return promise
   }
 
-  /** A step can outlive this replay, so it notes the abort in its own scope. */
+  /**
+   * Implements `w.abort`. Inside a step, it records the code in the step's scope instead of in this replay,
+   * because the planner can replace the replay while the step is running.
+   */
   #abort(given: unknown): never {
     const code = toStoredText(String(given))
     const scope = currentContext()?.workflowScope
@@ -368,7 +397,12 @@ export class Replay {
     throw new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: `the run was aborted: ${code}` })
   }
 
-  /** A release that has the change records it when it passes this line, so without an entry an older one has passed it. */
+  /**
+   * Implements `w.since`, which returns true if a change in the function applies to this run.
+   *
+   * A release that has the change adds an entry when a run first passes the call. If the run has passed this
+   * point before and has no such entry, an older release must have run it, so the change does not apply.
+   */
   #since(change: string): boolean {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
@@ -386,23 +420,34 @@ function describePosition({ lastStep }: WorkflowScope): string {
 export function reportUnreplayable(source: string): void {
   const scope = currentContext()?.workflowScope
   if (scope === undefined || scope.step !== undefined) return
-  scope.mistake ??= `The function uses ${source} ${describePosition(scope)}, which a replay cannot repeat. Move it into a step, as in \`await w.step('name', () => ${source})\``
+  scope.mistake ??=
+    `The function uses ${source} ${describePosition(scope)}, which a replay cannot repeat. ` +
+    `Move it into a step, as in \`await w.step('name', () => ${source})\``
 }
 
-/** Parks the run if its function uses a race as a timeout. The loser would go on, and take an event or have an effect. */
+/**
+ * Parks the run if its function puts a sleep or a wait into a race. A race does not stop the step that loses,
+ * which could later take an event or have an effect.
+ */
 export function reportRace(values: readonly unknown[]): void {
   const scope = currentContext()?.workflowScope
   const timer = values.find(
     (each) => each instanceof StepPromise && ['wait', 'sleep'].includes(each.kind),
   )
   if (scope === undefined || !(timer instanceof StepPromise)) return
-  scope.mistake ??= `Step '${timer.name}' is in a race, whose loser would go on. Use one \`wait\` with several types and a \`timeout\`, or the \`timeout\` and \`retry\` of the step or the child`
+  scope.mistake ??=
+    `Step '${timer.name}' is in a race, whose loser would go on. ` +
+    'Use one `wait` with several types and a `timeout`, or the `timeout` and `retry` of the step or the child'
 }
 
 function describe({ kind, target }: Entry | Request): string {
   return `${kind} ${target ?? ''}`.trim()
 }
 
+/**
+ * Describes how a step differs from its entry, if that is a misfit. Its kind and target must never change.
+ * Its `pivot` and `compensate` matter only while the step may still have to be undone.
+ */
 function findDifference(entry: Entry, request: Request, isCommitted: boolean): string | undefined {
   if (describe(entry) !== describe(request))
     return `was a \`${describe(entry)}\`, and is now a \`${describe(request)}\``
@@ -445,6 +490,7 @@ async function parseOutput({ operation, target }: CallRequest, value: unknown): 
   const parsed = await validate(schema, value)
   if (parsed.issues === undefined) return parsed.value
   throw workflowValues.invalidValue(
-    `its stored result does not match the output of ${target}: ${describeIssues(parsed.issues)}. Let the schema accept it, for example with a default`,
+    `its stored result does not match the output of ${target}: ${describeIssues(parsed.issues)}. ` +
+      'Let the schema accept it, for example with a default',
   )
 }

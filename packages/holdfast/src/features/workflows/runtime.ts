@@ -27,7 +27,7 @@ import {
 import { GroupCommit } from './group-commit.ts'
 import { workflowValues } from './values.ts'
 
-/** A run that ends in another process is noticed by polling, at intervals that grow to the maximum. */
+/** The growing interval at which `wait` polls, which is how it notices a run that ends in another process. */
 const WAIT_POLL_MS = { first: 50, max: 500 }
 
 /** The part of a request's remaining time that a wait may use. The handler needs the rest. */
@@ -116,7 +116,7 @@ export class WorkflowRuntime {
     this.onOutput(id)
   }
 
-  /** Stores an event for the runs that it names. Its payload cannot override its tenant. */
+  /** Stores an event for the runs that it names. A tenant from the payload counts only if the principal has none. */
   async #deliver(
     context: ServiceContext,
     tx: Transaction,

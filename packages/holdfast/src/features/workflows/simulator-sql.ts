@@ -7,7 +7,11 @@ import { cancelSql } from './client.ts'
 
 /** Cancels the run of the workflow `$1` with the ID `$2` for the reason `$3`, unless it has passed its pivot. */
 export const SIMULATED_CANCEL_SQL: string = `
-  update hf.job as job set ${cancelSql('$3')}
-  where name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2 and expires_at is null
-    and checkpoint->>'pivot' is distinct from 'passed' and ${isHeldSql()}
+  update hf.job as job
+  set ${cancelSql('$3')}
+  where name = '${WORKFLOW_JOB_PREFIX}' || $1::text
+    and run_id = $2
+    and expires_at is null
+    and checkpoint->>'pivot' is distinct from 'passed'
+    and ${isHeldSql()}
   returning checkpoint->>'pivot' as pivot`

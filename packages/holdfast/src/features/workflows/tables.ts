@@ -3,6 +3,7 @@
  */
 import { BUCKET_COLUMN, type Migration } from '../../db/index.ts'
 
+// This migration is released. A backslash continues a long line without changing its text.
 const INITIAL = `
 create table hf.workflow_step (
   run   uuid not null,
@@ -11,7 +12,8 @@ create table hf.workflow_step (
   ${BUCKET_COLUMN},
   primary key (run, name)
 );
-comment on table  hf.workflow_step     is 'The entries of a journal that have left hf.job.checkpoint. Short runs have none';
+comment on table  hf.workflow_step     is \
+'The entries of a journal that have left hf.job.checkpoint. Short runs have none';
 comment on column hf.workflow_step.run is 'The id of the run in hf.job';
 
 create table hf.workflow_event (
@@ -35,7 +37,8 @@ create table hf.workflow_output (
   ${BUCKET_COLUMN},
   primary key (run, number)
 );
-comment on table hf.workflow_output is 'The chunks that steps have written to the output stream of a run in its current cycle';
+comment on table hf.workflow_output is \
+'The chunks that steps have written to the output stream of a run in its current cycle';
 
 create table hf.workflow_release (
   hash       text primary key,
