@@ -23,6 +23,7 @@ import {
   auditStatement,
   type Database,
   isOwnedSql,
+  OPTIMIZATION_FENCE,
   queryAllByIndex,
   type Statement,
 } from '../../db/index.ts'
@@ -406,7 +407,11 @@ const decisionSql = (isSelected: string, action: DecisionRecord['action']): stri
     from (select location, is_new from (
       select ordering_key, seq, ${HAD_NO_EFFECT} from hf.waiting_event where ${isSelected} and (status not in ('failed', 'blocked')) is true) as first(wanted, after_seq, is_new), lateral (
       select ctid as location from hf.waiting_event
-      where ${hasKeySql('$1::text', 'wanted')} and seq > after_seq and enqueued_at < clock_timestamp() - interval '1 day' offset 0) as later offset 0) as behind
+      where ${hasKeySql('$1::text', 'wanted')}
+        and seq > after_seq
+        and enqueued_at < clock_timestamp() - interval '1 day'
+      ${OPTIMIZATION_FENCE}) as later
+    ${OPTIMIZATION_FENCE}) as behind
     where ctid = location),
   ${action === 'skip' ? `changed as (delete from hf.waiting_event where ${isSelected} returning ${AUDITED_COLUMNS})` : redriveSql(isSelected)},
   recorded as (${buildAuditInsert('changed', ['$3', '$4', '$5'])})

@@ -4,6 +4,7 @@
  */
 import {
   type Connection,
+  OPTIMIZATION_FENCE,
   qualify,
   runTogether,
   type Statement,
@@ -57,7 +58,7 @@ const WAL = `
       then (pg_last_wal_replay_lsn() - '0/0')::text end as "promotedAtLsn"
   from (select pg_is_in_recovery() as standby, current_setting('wal_block_size')::int as block,
       case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
-        else pg_current_wal_insert_lsn() end as here offset 0) as server,
+        else pg_current_wal_insert_lsn() end as here ${OPTIMIZATION_FENCE}) as server,
     lateral (select here - '0/0' as bytes) as converted`
 
 const HEARTBEAT = `

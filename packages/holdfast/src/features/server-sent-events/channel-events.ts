@@ -4,6 +4,7 @@
  * Invariant: each event directly follows the last one that the client received. If that cannot be
  * proved, the client gets a `reload` event and continues after the channel's newest event.
  */
+import { OPTIMIZATION_FENCE } from '../../db/index.ts'
 import type { EventStreamRequest, ServiceContext } from '../../execution/context/index.ts'
 import { RETENTION_MS } from './tables.ts'
 import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'
@@ -38,7 +39,7 @@ export const CHANNEL_LOOKUP: Lookup = {
         order by number limit ${PAGE_EVENTS}) as page
       where bytes <= ${EVENT_BYTES_MAX} order by number))
     from (select coalesce((select ${EVENT_ID} from hf.pushed_event where channel = wanted.id order by number desc limit 1),
-      '${EMPTY}') as newest offset 0) as head
+      '${EMPTY}') as newest ${OPTIMIZATION_FENCE}) as head
     where newest <> seen`,
 }
 

@@ -12,7 +12,14 @@
  *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
  */
 import type { Abort } from '../../base/world/index.ts'
-import { isOwnedSql, queryByIndex, sqlTag, UNASSIGNED_BUCKET, whenVisible } from '../../db/index.ts'
+import {
+  isOwnedSql,
+  OPTIMIZATION_FENCE,
+  queryByIndex,
+  sqlTag,
+  UNASSIGNED_BUCKET,
+  whenVisible,
+} from '../../db/index.ts'
 import { BackgroundLoop } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { accountNameOf, currentPrincipal } from '../../telemetry/index.ts'
@@ -57,7 +64,10 @@ export class Watcher<Result> {
     this.#text = `
       select ${sqlTag('job-poll')} wanted.ordinality::int as position, result
       from rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
-        lateral (select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as result offset 0) as found
+        lateral (
+          select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as result
+          ${OPTIMIZATION_FENCE}
+        ) as found
       where result is not null limit $2::int`
   }
 

@@ -8,7 +8,7 @@
  *   O2. `end` is sent only if one snapshot shows that the run has ended and that no chunk follows the position.
  *   O3. The repeat of a command does not run its handler, so it streams only the run that the handler saw.
  */
-import { frameworkExecutor, type Transaction } from '../../db/index.ts'
+import { frameworkExecutor, OPTIMIZATION_FENCE, type Transaction } from '../../db/index.ts'
 import {
   type EventRoute,
   type EventStreamRequest,
@@ -58,14 +58,15 @@ export const WORKFLOW_LOOKUP: Lookup = {
         select id, ${STATUS_SQL} as status, ${RECEIPTS_SQL} as receipts, (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
         from hf.job as job where name = wanted.name and tenant = wanted.tenant and id = wanted.id and status <> 'unmatched'
           and (bucket = wanted.bucket or least(bucket, wanted.bucket) < 0) and not ${IS_EXPIRED}
-          and wanted.started in ('', ${STARTED}) offset 0) as found on true,
+          and wanted.started in ('', ${STARTED}) ${OPTIMIZATION_FENCE}) as found on true,
       lateral (select seen = '${START}' or exists (
-        select from hf.workflow_output where run = found.id and number = ${SEEN_NUMBER} and ${POSITION} = seen) as is_known offset 0) as checked,
+        select from hf.workflow_output where run = found.id and number = ${SEEN_NUMBER} and ${POSITION} = seen
+      ) as is_known ${OPTIMIZATION_FENCE}) as checked,
       lateral (select array(
         select json_build_object('id', ${POSITION}, 'data', data) from (
           select *, sum(octet_length(data)) over (order by number) - octet_length(data) as earlier_bytes from hf.workflow_output
           where is_known and run = found.id and number > ${SEEN_NUMBER} order by number limit ${PAGE.chunks}) as page
-        where earlier_bytes < ${PAGE.bytes} order by number) as chunks offset 0) as listed
+        where earlier_bytes < ${PAGE.bytes} order by number) as chunks ${OPTIMIZATION_FENCE}) as listed
     where not is_known or cardinality(chunks) > 0 or status is null or status not in ('running', 'compensating')`,
 }
 

@@ -4,7 +4,7 @@
  * A row travels as its text form, which PostgreSQL reads back exactly. The target inserts everything
  * in one transaction, so it has all the rows or none. The mover holds one batch at a time.
  */
-import type { Transaction } from '../../../db/index.ts'
+import { OPTIMIZATION_FENCE, type Transaction } from '../../../db/index.ts'
 import { isHoldfastError } from '../../../base/errors/index.ts'
 import type { Deadline } from '../../../base/time/index.ts'
 import { inBuckets, readTables, type Table } from './catalog.ts'
@@ -146,8 +146,8 @@ function nextBatchSize(batch: readonly string[]): number {
 /** The target computes generated columns, and the verification compares them. */
 function insertSql({ name, columns }: Table): string {
   const stored = columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name)
-  // `offset 0` keeps PostgreSQL from parsing the row once for each column.
+  // The optimization fence keeps PostgreSQL from parsing the row once for each column.
   return `insert into ${name} (${stored.join(', ')}) overriding system value
     select ${stored.map((column) => `(parsed).${column}`).join(', ')} from (
-      select value::${name} as parsed from json_array_elements_text($1::text::json) offset 0) as batch`
+      select value::${name} as parsed from json_array_elements_text($1::text::json) ${OPTIMIZATION_FENCE}) as batch`
 }
