@@ -151,8 +151,12 @@ async function assertOnOwnSchema(
   if (tx.schema === DEFAULT_SCHEMA) return
   if ((await tx.query('select where current_schema() = $1', [serviceSchema])).rowCount > 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `service '${service}' needs the schema ${serviceSchema}, but the role ${role} may neither use nor create it`,
-    fix: `If that schema has another purpose, give the service's database another \`schemaName\`. Otherwise run, as the owner of the database: create schema "${serviceSchema}" authorization ${role}`,
+    detail:
+      `service '${service}' needs the schema ${serviceSchema}, ` +
+      `but the role ${role} may neither use nor create it`,
+    fix:
+      "If that schema has another purpose, give the service's database another `schemaName`. " +
+      `Otherwise run, as the owner of the database: create schema "${serviceSchema}" authorization ${role}`,
   })
 }
 
@@ -160,13 +164,17 @@ function assertPrivileges(service: string, schema: string, state: SchemaState): 
   const { role, exists, canUse, canCreate } = state
   if (exists && !canUse) {
     throw new HoldfastError('HF_DB_SHARED', {
-      detail: `service '${service}' would use the schema ${schema}, but the role ${role} has no access to it, so it may belong to another service`,
+      detail:
+        `service '${service}' would use the schema ${schema}, ` +
+        `but the role ${role} has no access to it, so it may belong to another service`,
       fix: `${SHARING_FIX} If the schema is this service's, grant the privileges that are listed there.`,
     })
   }
   if (exists || canCreate) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `service '${service}' needs the schema ${schema} for Holdfast's tables, but the role ${role} may not create it`,
+    detail:
+      `service '${service}' needs the schema ${schema} for Holdfast's tables, ` +
+      `but the role ${role} may not create it`,
     fix: `As the owner of the database, run: create schema ${schema} authorization ${role}`,
   })
 }
@@ -187,12 +195,19 @@ async function verifyOwner(
   }
   if (owner.isOnPath) return owner
   throw new HoldfastError('HF_DB_SHARED', {
-    detail: `the schema ${tx.schema} belongs to a copy of service '${service}' whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
-    fix: `${SHARING_FIX} If the tables were moved, run: update ${tx.schema}.owner set service_schema = '${state.serviceSchema}'`,
+    detail:
+      `the schema ${tx.schema} belongs to a copy of service '${service}' ` +
+      `whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
+    fix:
+      `${SHARING_FIX} If the tables were moved, run: ` +
+      `update ${tx.schema}.owner set service_schema = '${state.serviceSchema}'`,
   })
 }
 
-/** As in Prisma, a URL without the parameter means `public`. Only an owner that version 0.2 has written then has no entry. */
+/**
+ * Returns the entry for the URL's `?schema=`. As in Prisma, a URL without the parameter means `public`. Only
+ * an owner that version 0.2 has written then has no entry.
+ */
 function effectiveUrlEntry(schema: string, { urlEntry }: SchemaState): string | null {
   return urlEntry ?? (schema === DEFAULT_SCHEMA ? `${URL_SCHEMA_ENTRY}public` : null)
 }
@@ -206,14 +221,23 @@ function assertSameUrlSchema(schema: string, owner: Owner, state: SchemaState): 
   const separate =
     pathSchema === schema
       ? 'give it its own database'
-      : `add \`options=-csearch_path=<schema>\` to the URLs of both, and run: create schema ${pathSchema} authorization ${role}`
+      : 'add `options=-csearch_path=<schema>` to the URLs of both, ' +
+        `and run: create schema ${pathSchema} authorization ${role}`
   throw new HoldfastError('HF_DB_SHARED', {
-    detail: `the schema ${schema} has the work of a database URL with ${recorded}, but this URL has ${state.urlEntry ?? 'none'}. A URL without that parameter means public`,
-    fix: `All processes of one application need the same parameter. If this is another application or environment, ${separate}. If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
+    detail:
+      `the schema ${schema} has the work of a database URL with ${recorded}, ` +
+      `but this URL has ${state.urlEntry ?? 'none'}. A URL without that parameter means public`,
+    fix:
+      'All processes of one application need the same parameter. ' +
+      `If this is another application or environment, ${separate}. ` +
+      `If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
   })
 }
 
-/** O4. If the other owner has no `?schema=`, an operator separates the two by creating Holdfast's schema for this one. */
+/**
+ * True if another owner belongs to a different application (O4). If that owner has no `?schema=`, an operator
+ * separates the two by creating Holdfast's schema for this one.
+ */
 function isOtherApplication(
   schema: string,
   other: Owner,
@@ -240,12 +264,20 @@ async function assertNotWorkers(
   )
   if (job === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `\`startWorker\` has run '${job}' in the schema hf, and service '${service}' would leave its waiting work behind`,
-    fix: `Add \`schemaName: 'public'\` to the service's database, so that it takes over the worker's tables. To move '${job}' instead, let its work finish, and run: update hf.owner set jobs = array_remove(jobs, '${job}')`,
+    detail:
+      `\`startWorker\` has run '${job}' in the schema hf, ` +
+      `and service '${service}' would leave its waiting work behind`,
+    fix:
+      "Add `schemaName: 'public'` to the service's database, so that it takes over the worker's tables. " +
+      `To move '${job}' instead, let its work finish, ` +
+      `and run: update hf.owner set jobs = array_remove(jobs, '${job}')`,
   })
 }
 
-/** A service that lost its search path would otherwise start again with empty tables. A copy must not see the original's. */
+/**
+ * Refuses a service whose tables are in another schema. A service that lost its search path would otherwise
+ * start again with empty tables. A copy must not see the original's.
+ */
 async function assertNotElsewhere(
   tx: Transaction,
   service: string,
@@ -267,8 +299,16 @@ async function assertNotElsewhere(
   const [session] = (await tx.query<Session>(SELECT_SESSION, [found.schema])).rows
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
-    fix: `If other processes have \`?schema=${found.schema}\` in their URL, add it to this one. With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, run: alter role ${role} set search_path = ${schema}; do the same for the service's other roles, and make a pooler reconnect. A dump of a database does not contain this setting. The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).`,
+    detail:
+      `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, ` +
+      `but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
+    fix:
+      `If other processes have \`?schema=${found.schema}\` in their URL, add it to this one. ` +
+      `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. ` +
+      `With its own URL, run: alter role ${role} set search_path = ${schema}; ` +
+      "do the same for the service's other roles, and make a pooler reconnect. " +
+      'A dump of a database does not contain this setting. ' +
+      'The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).',
   })
 }
 
@@ -300,4 +340,5 @@ const OWNER_TABLE = `
 create table hf.owner (service text primary key, service_schema text, jobs text[] not null default '{}');
 comment on table  hf.owner                is 'The one service that may use the tables in this schema';
 comment on column hf.owner.service_schema is 'The schema of the service''s own tables';
-comment on column hf.owner.jobs           is 'The names of the jobs that its releases have declared, and the ?schema= of its URL'`
+comment on column hf.owner.jobs           is \
+'The names of the jobs that its releases have declared, and the ?schema= of its URL'`

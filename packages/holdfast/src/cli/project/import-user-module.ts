@@ -1,8 +1,8 @@
 /**
  * Loads a module of the user's project, such as `jobs.ts`, in whichever format it is written.
  *
- * Node.js only strips types, and before 22.18 not even that. Most TypeScript applications need more, such as imports without
- * an extension or decorators. If the project depends on ts-node or tsx, that compiler therefore loads the file.
+ * Node.js only strips types, and before 22.18 not even that. Most TypeScript applications need more, such as imports
+ * without an extension or decorators. If the project depends on ts-node or tsx, that compiler therefore loads the file.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -70,7 +70,10 @@ interface Manifest {
   readonly devDependencies?: object
 }
 
-/** Returns the `package.json` of a folder and those above it, nearest first. A monorepo often lists its tools at the root. */
+/**
+ * Returns the `package.json` of a folder and those above it, nearest first. A monorepo often lists its tools
+ * at the root.
+ */
 function readManifests(folder: string): readonly Manifest[] {
   const path = join(folder, 'package.json')
   const own: Manifest[] = existsSync(path) ? [JSON.parse(readFileSync(path, 'utf8'))] : []
@@ -91,7 +94,8 @@ function isInstalled(requireInProject: NodeJS.Require, name: string): boolean {
 function suggestFix(cause: unknown): string {
   const code: unknown = Reflect.get(Object(cause), 'code')
   const compile =
-    'If the project needs a compiler, run `npm install --save-dev tsx`, or name the compiled file, such as dist/jobs.js.'
+    'If the project needs a compiler, run `npm install --save-dev tsx`, ' +
+    'or name the compiled file, such as dist/jobs.js.'
   if (code === 'MODULE_NOT_FOUND' || (code === 'ERR_MODULE_NOT_FOUND' && !('url' in Object(cause))))
     return `Install the missing package. ${compile}`
   if (code === 'ERR_MODULE_NOT_FOUND' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')

@@ -38,7 +38,8 @@ const SELECT_OBJECTS = `
   where relnamespace = ${SCHEMA_OID_SQL}
     -- The application may add and remove triggers of its own.
     and tgfoid in (select oid from pg_proc where pronamespace = relnamespace)
-    -- Only AFTER triggers come from migrations. A distributed database adds and repairs its BEFORE triggers at each start.
+    -- Only AFTER triggers come from migrations.
+    -- A distributed database adds and repairs its BEFORE triggers at each start.
     and tgtype & 2 = 0
   order by name`
 
@@ -78,7 +79,10 @@ export async function readManifest(
   return { migrations: applied, objects: applied.flatMap(({ creates }) => creates.split(/\s+/)) }
 }
 
-/** Returns a trigger of the manifest that no longer exists. Without it statements still succeed, but work may never start. */
+/**
+ * Returns a trigger of the manifest that no longer exists. Without it statements still succeed, but work may
+ * never start.
+ */
 export async function findMissingTrigger(executor: Executor): Promise<string | undefined> {
   const triggers = (await readStored(executor))?.objects.filter((name) => name.includes('.'))
   if (triggers === undefined) return undefined
