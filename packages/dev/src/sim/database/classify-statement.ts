@@ -228,7 +228,11 @@ function classify(original: string): StatementInfo {
 }
 
 function summarize(original: string): string {
-  const text = original.replace(LEADING_COMMENTS, '').replaceAll(TAGS, '').replaceAll(/\s+/g, ' ')
+  const text = original
+    .replace(LEADING_COMMENTS, '')
+    .replaceAll(QUOTED_OR_COMMENT, (token) => (token.startsWith('--') ? '' : token))
+    .replaceAll(TAGS, '')
+    .replaceAll(/\s+/g, ' ')
   const label = hasTag(original, 'job-poll') ? '[job poll] ' : ''
   return label + text.trim().slice(0, SUMMARY_LENGTH_MAX)
 }
