@@ -11,7 +11,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { LEASE_MS } from '../../packages/holdfast/src/execution/work/transitions.ts'
+import { LEASE_MS_DEFAULT } from '../../packages/holdfast/src/execution/work/index.ts'
 import { createMover } from '../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { eventually } from '../combined/clients.ts'
 import { Instance, PORTS } from '../combined/deployment.ts'
@@ -53,7 +53,7 @@ test('each run ends completed or compensated, with each effect once and one key 
       two,
       async () => {
         two.child.kill('SIGSTOP')
-        await sleep(LEASE_MS + 3_000)
+        await sleep(LEASE_MS_DEFAULT + 3_000)
         two.child.kill('SIGCONT')
       },
     ],

@@ -110,7 +110,7 @@ test('with an event edge, only the affected order waits, and it completes in ord
   assert.equal(before.length, seeds)
 })
 
-test('an event that keeps failing is dead-lettered after 45 attempts', async () => {
+test('an event that keeps failing is dead-lettered after 34 attempts', async () => {
   const { result } = await simulatePoison(holdfastShop, {
     seeds: 1,
     faults: [],
@@ -120,5 +120,5 @@ test('an event that keeps failing is dead-lettered after 45 attempts', async () 
 
   const [violation] = result.violations
   assert.equal(violation?.kind, 'liveness')
-  assert.match(violation.detail, /1 events dead-lettered after 45 attempts/)
+  assert.match(violation.detail, /1 events dead-lettered after 34 attempts/)
 })

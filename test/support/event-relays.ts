@@ -8,7 +8,7 @@ import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subs
 import { type Database, queryByIndex } from '../../packages/holdfast/src/db/index.ts'
 import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
 import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
-import { isOutage, isWaiting } from '../../packages/holdfast/src/events/delivery/failures.ts'
+import { isOutage, toResultKind } from '../../packages/holdfast/src/events/delivery/failures.ts'
 import {
   type EventResult,
   PartialDeliveryError,
@@ -156,7 +156,7 @@ export function recordingBroker(
         results.set(message.id, { kind: 'done' })
       } catch (error) {
         if (!isHoldfastError(error) || isOutage(error)) throw error
-        results.set(message.id, { kind: isWaiting(error) ? 'later' : 'failed', error })
+        results.set(message.id, { kind: toResultKind(error), error })
         stoppedKeys.add(message.key)
       }
     }

@@ -115,7 +115,7 @@ export {
   type Job,
   job,
   type JobContext,
-  type JobEnding,
+  type AttemptEnding,
   type JobOptions,
   type JobProgress,
   type JobReader,

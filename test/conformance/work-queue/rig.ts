@@ -12,7 +12,7 @@ import {
   openDatabase,
   RANK_SQL,
 } from '../../../packages/holdfast/src/db/index.ts'
-import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { HostOptions, ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
 import { appendStatement } from '../../../packages/holdfast/src/host/overrides/store.ts'
 import type { OverrideLimits } from '../../../packages/holdfast/src/policy/index.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
@@ -51,8 +51,10 @@ export async function startHost(
   service: Service,
   { world, connections }: Pick<VirtualProcess, 'world' | 'connections'>,
   telemetry: TelemetryEvent[],
+  options: Pick<HostOptions, 'worker'> = {},
 ): Promise<ServiceHost> {
   const host = assembleHost({
+    ...options,
     service,
     system: system('studio', { services: [service] }),
     world,

@@ -325,7 +325,7 @@ function breakers(open: Open, { table, hasJobFeatures }: Driver): void {
 }
 
 function failures(open: Open, { table, hasJobFeatures }: Driver): void {
-  test('the delay doubles from 1 second to 1 hour, and 45 attempts last about a day', async () => {
+  test('the delay doubles from 1 second to 1 hour, and 34 attempts last up to 23 hours', async () => {
     await using rig = await open({ run: () => BROKEN })
     await rig.enqueue('a')
     const delaysMs = await followRetries(rig, 'a')
@@ -333,9 +333,9 @@ function failures(open: Open, { table, hasJobFeatures }: Driver): void {
       const fullMs = Math.min(SECOND * 2 ** n, HOUR)
       assert.ok(ms >= fullMs / 2 && ms <= fullMs, `delay ${n} is ${ms} ms`)
     }
-    assert.ok(rig.time.nowMs > 22 * HOUR && rig.time.nowMs < 28 * HOUR)
-    assert.equal(rig.takeStarted().length, 45)
-    await rig.assertItem('a', 'failed', { failures: 45 })
+    assert.ok(rig.time.nowMs > 14 * HOUR && rig.time.nowMs < 23 * HOUR)
+    assert.equal(rig.takeStarted().length, 34)
+    await rig.assertItem('a', 'failed', { failures: 34 })
     assert.match((await rig.read('a')).error, /TypeError: broken/)
   })
 

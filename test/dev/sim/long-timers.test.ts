@@ -261,7 +261,7 @@ test('a delayed event that is due but cannot be delivered is reported', async ()
 
   assert.match(
     violations[0]?.detail ?? '',
-    /reminders>mailer: 1 events dead-lettered after 45 attempts/,
+    /reminders>mailer: 1 events dead-lettered after 34 attempts/,
   )
 })
 

@@ -36,7 +36,7 @@ suite('jobs in the test kit', () => {
     )
     await app.advance('2d')
     assert.deepEqual(await app.sql('work')`select status, failures from hf.job`, [
-      { status: 'failed', failures: 45 },
+      { status: 'failed', failures: 34 },
     ])
   })
 

@@ -48,8 +48,8 @@ function declareJob(name: string, work: Work, onDuplicate: Mode) {
       const useSignal = () => context.signal
       const ending = await run({ label: input.label, checkpoint, saveCheckpoint, useSignal })
       if (ending === 'done') return undefined
-      // A job without a result ignores any value except a function.
-      if (ending === 'unstorable') return useSignal as never
+      // A job without a result ignores any value except one that looks like work.
+      if (ending === 'unstorable') return (function* () {})()
       if (ending instanceof Error) throw ending
       if ('retryAfter' in ending) return retryAfter(ending.retryAfter)
       return complete(async ({ tx }) => void (await ending.commit(tx)))

@@ -255,7 +255,7 @@ test('the map and its diff show listed delays, a breaker and onFailed', () => {
 
   const [difference] = diffMaps(buildMap(studio), map)
 
-  assert.match(String(difference?.before), /45 attempts/)
+  assert.match(String(difference?.before), /34 attempts/)
   assert.match(
     String(difference?.after),
     /3 attempts.*retries after 5 s, 2 h; breaker opens for 1 h after 5 failures; has onFailed/,

@@ -80,12 +80,15 @@ for (const isAnalyzed of [false, true]) {
         queue,
         limits: limitsOf(encode, 1),
         owner: 'me/1',
+        leaseMs: 15_000,
         offer,
         local: [],
         timersFromMs,
       }
       const { items } = await measure('claim', () => claim(db, request))
-      const [one, other] = items.map((each) => Object.assign(each, { progress: null, commits: 0 }))
+      const [one, other] = items.map((each) =>
+        Object.assign(each, { progress: null, commits: 0, leaseMs: 15_000 }),
+      )
       assert.ok(one && other)
       assert.deepEqual(await measure('renew', () => renew(db, 'job', [one])), ['held'])
       await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))

@@ -83,6 +83,6 @@ if (engines.includes(postgres)) {
           timeout: '300ms',
         }),
     })
-    await assertFails(postgres, trip, /gave up after attempt 2: HF_WORKFLOW_STEP_TIMEOUT/)
+    await assertFails(postgres, trip, /gave up after attempt 2: HF_ATTEMPT_TIMEOUT/)
   })
 }

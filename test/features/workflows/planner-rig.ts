@@ -34,8 +34,8 @@ const OUTCOMES = {
   ok: { kind: 'ok', output: encodeResult({ room: 'r1', receipt: 'c1' }, 'the result') },
   number: { kind: 'ok', output: encodeResult(1, 'the result') },
   refused: { kind: 'refused', code: 'full', data: '' },
-  failed: { kind: 'error', error, isFailure: true, mayHaveEffect: false },
-  unknown: { kind: 'error', error, isFailure: true, mayHaveEffect: true },
+  failed: { kind: 'error', error, errorClass: 'failed', hasStarted: true, mayHaveEffect: false },
+  unknown: { kind: 'error', error, errorClass: 'failed', hasStarted: true, mayHaveEffect: true },
 } as const satisfies Record<string, StepOutcome>
 
 /** How an action ends. With `pending`, it stays in flight. */
@@ -119,7 +119,7 @@ export class PlannedRun {
     this.journal = Journal.of(JSON.parse(JSON.stringify({ ...header, entries })))
     this.#replay = undefined
     this.pending = []
-    recordInterruptions(this.journal)
+    recordInterruptions(this.journal, atMs, null)
     return this.end()
   }
 

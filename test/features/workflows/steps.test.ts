@@ -157,7 +157,7 @@ for (const engine of engines) {
 
       const { failure } = await rig.until(trip, 't1')
 
-      assert.match(failure?.message ?? '', /gave up after attempt 2: HF_WORKFLOW_STEP_TIMEOUT/)
+      assert.match(failure?.message ?? '', /gave up after attempt 2: HF_ATTEMPT_TIMEOUT/)
       assert.deepEqual([keys.length, new Set(keys).size], [3, 1])
     })
 

@@ -10,8 +10,7 @@ import {
   nodeTimers,
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import type { Lease } from '../../../packages/holdfast/src/execution/work/index.ts'
-import { isFenced } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { isFenced, type Lease } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { GroupCommit } from '../../../packages/holdfast/src/features/workflows/group-commit.ts'
 import { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
 import {

@@ -2,6 +2,8 @@
  * Runs a whole system on Node.js, with the configuration, network and databases that the
  * environment specifies.
  */
+import { hostname } from 'node:os'
+import type { Duration } from '../base/time/index.ts'
 import { assertRunsOnNode } from './runtime-check.ts'
 import { CleanupStack } from '../base/async/index.ts'
 import type { AccessMode } from '../execution/context/index.ts'
@@ -11,14 +13,18 @@ import {
   assertPortsAreProtected,
   type Config,
   type EtcdOptions,
+  type HostOptions,
   readConfig,
+  readRelease,
   type RunningSystem,
   runSystem,
   type SystemOptions,
 } from '../host/index.ts'
 import {
+  type Environment,
   type ExternalCredentials,
   isForeign,
+  optionMs,
   type Override,
   type Service,
   type System,
@@ -62,6 +68,14 @@ export interface ServeOptions extends InstrumentListeners {
    * @defaultValue `process.env`
    */
   readonly environment?: Readonly<Record<string, string | undefined>>
+  /**
+   * How long this process may fail to renew the lease of a running job or step before another one takes it over,
+   * from 5 seconds to 1 hour. Raise it above the longest time for which your code blocks the event loop. After a
+   * crash, the work of this process waits for that long.
+   *
+   * @defaultValue '15s'
+   */
+  readonly lease?: Duration | undefined
   /** Replacements for the services' `dependencies`, created by `override`. @defaultValue none */
   readonly overrides?: readonly Override[]
   /**
@@ -132,6 +146,7 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
   'onTelemetry',
   'onLog',
   'onSpan',
+  'lease',
   'onUnknownRoute',
   'broker',
   'access',
@@ -235,6 +250,7 @@ async function start(
       environment,
       nodeEnv,
       overrides: options.overrides,
+      worker: readWorkerSettings(options, environment),
       ...createConnectors(system, config),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,
@@ -352,4 +368,22 @@ async function importBroker<Module>(name: string, packages: string): Promise<Mod
       cause,
     })
   })
+}
+
+/** A lease must outlast the interval between two renewals, which is about 2 seconds. */
+const LEASE_MS = { min: 5_000, max: 3_600_000 }
+
+/** @throws HF_DECLARATION_INVALID, HF_CONFIG_INVALID if `lease` is not a duration, or is out of range. */
+function readWorkerSettings(
+  { lease }: ServeOptions,
+  environment: Environment,
+): HostOptions['worker'] {
+  const leaseMs = lease === undefined ? undefined : optionMs('options', 'lease', lease)
+  if (leaseMs !== undefined && (leaseMs < LEASE_MS.min || leaseMs > LEASE_MS.max))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: `\`lease\` is '${lease}'`,
+      fix: "Choose a duration from '5s' to '1h'.",
+    })
+  const name = `${hostname().replaceAll(' ', '-')}:${process.pid}`
+  return { name, release: readRelease(environment), leaseMs }
 }

@@ -21,7 +21,13 @@ export interface WorkerOptions
     WorkerDeclarations,
     Pick<
       ServeOptions,
-      'environment' | 'overrides' | 'databaseCredentials' | 'onTelemetry' | 'onLog' | 'onSpan'
+      | 'environment'
+      | 'lease'
+      | 'overrides'
+      | 'databaseCredentials'
+      | 'onTelemetry'
+      | 'onLog'
+      | 'onSpan'
     > {
   /**
    * The application's `pg.Pool`. The worker opens its own connections with the same settings, so that a
@@ -46,6 +52,7 @@ const OPTIONS = [
   'dependencies',
   'pool',
   'environment',
+  'lease',
   'overrides',
   'databaseCredentials',
   'onTelemetry',

@@ -15,6 +15,7 @@ import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
 import { OVERRIDE_TABLES } from './tables/overrides.ts'
+import { attemptColumnsSql } from './tables/work.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -52,4 +53,9 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     ].join(''),
   },
   { number: 2, name: 'overrides', sql: OVERRIDE_TABLES },
+  {
+    number: 3,
+    name: 'attempt_history',
+    sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
+  },
 ]

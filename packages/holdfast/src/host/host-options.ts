@@ -49,6 +49,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
   readonly role?: ServiceContext['role']
+  /** The name, the release and the lease of this process. @defaultValue no name, and the default lease */
+  readonly worker?: ServiceContext['worker']
   /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 5,000 */
   readonly shutdownGraceMs?: number | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */

@@ -51,6 +51,7 @@ export interface SystemOptions extends DependencySources {
   /** Makes the public port list its routes, at `/` and in a 404. @defaultValue false */
   readonly isDevelopment?: boolean
   readonly nodeEnv?: string | undefined
+  readonly worker?: HostOptions['worker']
   /** Opens the database of a service, or that of one of its shards. */
   readonly connect: (service: Service, shard?: string) => Promise<ConnectionPool>
   /** See `HostOptions.replicationUrlOf`. */
@@ -231,6 +232,7 @@ async function startAll(
     environment,
     nodeEnv,
     overrides,
+    worker,
   }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
@@ -253,6 +255,7 @@ async function startAll(
       public: config.public,
       access: config.access,
       role: config.role,
+      worker,
       shutdownGraceMs: config.shutdownGraceMs,
       etcd: config.etcd,
       onTelemetry,

@@ -1,6 +1,7 @@
 /**
  * A batch subscription handles several events in one transaction (ADR 0029).
  */
+import type { AttemptEnding, EndingContext } from './attempt-ending.ts'
 import type { Contract, Event, NamedOperation } from './contract.ts'
 import type { TransactionContext } from './handler.ts'
 import { assertCount, assertKnownOptions, invalidDeclaration } from './options.ts'
@@ -17,10 +18,8 @@ import {
 } from './subscription.ts'
 
 /** The context of a batch subscription's handler. The whole batch shares `tx`. */
-export interface BatchContext<C extends Contract, E, Tx> extends Omit<
-  TransactionContext<C, Tx>,
-  'principal'
-> {
+export interface BatchContext<C extends Contract, E, Tx>
+  extends Omit<TransactionContext<C, Tx>, 'principal'>, EndingContext {
   /**
    * From 1 to `maxSize` events that were not consumed before. Events with the same key are in
    * order. Each has its own principal, and the events that the handler emits have none.
@@ -44,7 +43,7 @@ export const BATCH_SIZE_MAX = 100
  * A batch holds the events that are already waiting; Holdfast never delays an event to fill one.
  * The events of a batch can belong to different tenants, and they share everything that lasts for a
  * transaction: `SET LOCAL`, `now()`, locks, temporary tables and deferred constraints. If the
- * handler throws, the batch is rolled back and its events are delivered again one at a time, so
+ * handler throws or returns `fail`, the batch is rolled back and its events run again one at a time, so
  * that only the failing event is retried and dead-lettered. In a sharded service, all events of a
  * batch belong to one bucket.
  *
@@ -63,12 +62,14 @@ export function subscribeBatch<
   Key extends ShardKey = never,
 >(
   event: E,
-  handler: (context: BatchContext<C, E, Tx>) => Promise<void> | void,
+  handler: (
+    context: BatchContext<C, E, Tx>,
+  ) => Promise<void | AttemptEnding> | void | AttemptEnding,
   options?: BatchSubscriptionOptions & SubscriptionShardKey<C, E, Key>,
 ): Subscription<C, Tx> & WithShardKey<NoInfer<Key>>
 export function subscribeBatch(
   event: NamedOperation<Event>,
-  handler: (context: never) => Promise<void> | void,
+  handler: (context: never) => Promise<void | AttemptEnding> | void | AttemptEnding,
   options: BatchSubscriptionOptions & Pick<Subscription, 'shardBy'> = {},
 ): Subscription {
   const where = `batch subscription to '${event.contract}.${event.name}'`

@@ -8,6 +8,7 @@
  *   S1. `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction does
  *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
+import type { AttemptEnding } from './attempt-ending.ts'
 import type { Delay } from '../base/time/index.ts'
 import type {
   HandlerOutput,
@@ -336,7 +337,7 @@ export type HandlersOf<C extends Contract, Tx> = {
  * a crash, so it must call only queries and commands that have an idempotency key.
  */
 export function withPrepare<PrepareCtx extends BasePrepareContext, Prepared, Context, Result>(
-  prepare: (context: PrepareCtx) => Promise<Prepared>,
+  prepare: (context: PrepareCtx) => Promise<Prepared | AttemptEnding>,
   run: (context: Context & { readonly prepared: Prepared }) => Promise<Result> | Result,
 ): Handler<PrepareCtx, Context, Result> {
   // `run` only ever receives the result of this `prepare`.

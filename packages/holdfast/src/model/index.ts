@@ -380,7 +380,10 @@ export {
   type JobWriter,
   type ListOptions,
 } from './jobs/job-client.ts'
-export type { JobContext, JobEnding, JobTransactionOptions } from './jobs/job-context.ts'
+export type { AttemptEnding, EndingContext } from './attempt-ending.ts'
+export { FIRST_RETRY_MS } from './retry-policy.ts'
+export { EVENT_AGE_MS_MAX } from './subscription.ts'
+export type { JobContext, JobTransactionOptions } from './jobs/job-context.ts'
 export {
   type Channel,
   type Chunks,

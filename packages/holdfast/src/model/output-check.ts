@@ -5,7 +5,7 @@
  * field. These types only replace that message. If they find no field, the ordinary check applies.
  */
 import type { Refusal } from './handler.ts'
-import type { JobEnding } from './jobs/job-context.ts'
+import type { AttemptEnding } from './attempt-ending.ts'
 import type { FieldMustBeJson } from './sendable.ts'
 import type { WorkflowWatch } from './streaming/streamed-output.ts'
 
@@ -40,14 +40,17 @@ export type CheckedRun<Result, Run> = unknown extends Run
   ? unknown
   : [Run] extends [never]
     ? { readonly run: Run }
-    : (() => Run) extends () => (context: never) => Promise<Result | JobEnding> | Result | JobEnding
+    : (() => Run) extends () => (
+          context: never,
+        ) => Promise<Result | AttemptEnding> | Result | AttemptEnding
       ? unknown
       : [ResultProblems<Result, OutputOf<Run>>] extends [never]
         ? unknown
         : { readonly name: ResultProblems<Result, OutputOf<Run>> }
 
+/** A job without a `result` schema discards what it returns. */
 type ResultProblems<Expected, Actual> = [Expected] extends [void]
-  ? 'run returns a value, so the job needs a `result` schema'
+  ? never
   : FieldProblems<Expected, Actual, 'run: result'>
 
 /** It lacks the invalid handlers, so the compiler reports the first of them, and prints `Problems`. */
@@ -83,7 +86,7 @@ type EventOf<T> = T extends { toEvent(value: never): infer Event }
 type OutputOf<Definition> = Definition extends
   | ((context: never) => infer Result)
   | { readonly run: (context: never) => infer Result }
-  ? Exclude<Awaited<Result>, Refusal | JobEnding | FieldMustBeJson<string>>
+  ? Exclude<Awaited<Result>, Refusal | AttemptEnding | FieldMustBeJson<string>>
   : never
 
 /** Stops at 6 levels, so that recursive types terminate. */

@@ -1,6 +1,7 @@
 /**
  * A subscription declares how a service handles an event that it consumes.
  */
+import type { AttemptEnding, EndingContext } from './attempt-ending.ts'
 import type { ContentMode } from './broker-guarantees.ts'
 import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
 import type { HandlerExecutor, SqlExecutor } from './executor.ts'
@@ -14,7 +15,7 @@ import {
 import { type LagTarget, resolveLag, type SubscriptionObjectives } from './objective.ts'
 import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import type { PrincipalContext, PrincipalOf } from './principal.ts'
-import type { RetryPolicy } from './retry-policy.ts'
+import { type RetryPolicy, totalDelayMs } from './retry-policy.ts'
 import type { EventShardKey, SubscriptionNeedsShardBy } from './sharding/sharding.ts'
 import type { ShardKey, ShardKeyFunction } from './sharding/sharding-options.ts'
 import { type QueueOptions, resolveQueueRetry } from './work-queue.ts'
@@ -36,16 +37,16 @@ export interface ReceivedEvent<E> {
 
 /** The context of a subscription's prepare phase: the event and `call`, but no transaction. */
 export interface EventPrepareContext<E, Tx = unknown>
-  extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext<Tx> {}
+  extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext<Tx>, EndingContext {}
 
 /** The context of a subscription's transaction phase. */
 export interface EventContext<C extends Contract, E, Tx>
-  extends ReceivedEvent<E>, TransactionContext<C, Tx> {}
+  extends ReceivedEvent<E>, TransactionContext<C, Tx>, EndingContext {}
 
 /** A declared subscription: an event and the handler that this service runs for it. */
 export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly event: NamedOperation<Event>
-  readonly handler: Handler<never, never, void>
+  readonly handler: Handler<never, never, void | AttemptEnding>
   readonly onDeadLetter: 'block' | 'skip'
   readonly retry: RetryPolicy
   readonly transport: 'broker' | 'http'
@@ -166,7 +167,7 @@ export function subscribe<
   definition: HandlerDefinition<
     EventPrepareContext<E, Tx> & PrincipalContext<C>,
     EventContext<C, E, Tx>,
-    void
+    void | AttemptEnding
   >,
   options?: SubscriptionOptions &
     SubscriptionShardKey<C, E, Key> &
@@ -174,7 +175,7 @@ export function subscribe<
 ): Subscription<C, Tx> & WithShardKey<NoInfer<Key>>
 export function subscribe(
   event: NamedOperation<Event>,
-  definition: HandlerDefinition<never, never, void>,
+  definition: HandlerDefinition<never, never, void | AttemptEnding>,
   options: SubscriptionOptions & Pick<Subscription, 'shardBy' | 'principal'> = {},
 ): Subscription {
   const where = `subscription to '${event.contract}.${event.name}'`
@@ -223,6 +224,20 @@ export function resolveTopicOptions(
 
 const CONCURRENCY_MAX = 1_000
 
+/** A consumer recognizes the duplicates of an event for this long, and therefore rejects older events. */
+export const EVENT_AGE_MS_MAX: number = 7 * 86_400_000
+
+/** @throws HF_DECLARATION_INVALID if the event would expire before its retries have ended. */
+function resolveEventRetry(where: string, retry: SubscriptionOptions['retry'] = {}): RetryPolicy {
+  const policy = resolveQueueRetry(where, retry)
+  const asksForMore = 'maxDuration' in retry || totalDelayMs(policy) >= EVENT_AGE_MS_MAX
+  if (policy.maxDurationMs <= EVENT_AGE_MS_MAX || !asksForMore) return policy
+  throw invalidDeclaration(
+    where,
+    'an event expires after 7 days, so its `retry` must end before that. For longer retries, enqueue a job',
+  )
+}
+
 /**
  * Applies the defaults to the delivery options.
  *
@@ -250,11 +265,11 @@ export function resolveDelivery(
   if (onDeadLetter === 'skip' && retry === undefined)
     throw invalidDeclaration(
       where,
-      "`onDeadLetter: 'skip'` needs `retry`, such as `retry: { maxAttempts: 5 }`. By default, a failing event holds its key for about a day",
+      "`onDeadLetter: 'skip'` needs `retry`, such as `retry: { maxAttempts: 5 }`. By default, a failing event holds its key for up to 23 hours",
     )
   return {
     onDeadLetter,
-    retry: resolveQueueRetry(where, retry),
+    retry: resolveEventRetry(where, retry),
     transport,
     contentMode,
     ...(concurrency === undefined ? {} : { concurrency }),

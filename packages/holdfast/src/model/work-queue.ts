@@ -17,11 +17,20 @@ export interface QueueLimit {
 type Retry =
   | readonly Duration[]
   | {
-      /** @defaultValue 45 */
+      /**
+       * The number of attempts that may fail. With 1, a job or a step starts at most once: if it is interrupted,
+       * it waits for an operator.
+       *
+       * @defaultValue 34
+       */
       readonly maxAttempts?: number
       /** @defaultValue '1h' */
       readonly maxDelay?: Duration
-      /** How long retries go on without a new checkpoint, including `retryAfter`. @defaultValue '7d' */
+      /**
+       * How long retries go on without a new checkpoint, including `retryAfter`.
+       *
+       * @defaultValue '7d', or longer if the given `maxAttempts` needs that
+       */
       readonly maxDuration?: Duration
     }
 
@@ -34,7 +43,7 @@ interface QueueConcurrency extends QueueLimit {
 /** The retries and limits of the items with one name. */
 export interface QueueOptions {
   /**
-   * By default the delay starts at 1 second and doubles, with jitter, and the attempts last about a day.
+   * By default the delay starts at 1 second and doubles, with jitter, and the delays add up to at most 23 hours.
    * A list such as `['1m', '10m', '1h']` gives the exact delay before each retry.
    */
   readonly retry?: Retry
@@ -67,9 +76,9 @@ export interface KeyRate {
 const LIMIT_MAX = 10_000
 const PER_INSTANCE_MAX = 1_000
 
-/** The policy without a `retry` option. */
+/** The policy without a `retry` option. Its delays end within the 24 hours for which vendors keep idempotency keys. */
 export const RETRY_DEFAULT: RetryPolicy = {
-  maxAttempts: 45,
+  maxAttempts: 34,
   maxDelayMs: 3_600_000,
   maxDurationMs: 7 * 86_400_000,
 }

@@ -75,6 +75,9 @@ export function createLogFilter(clock: Clock): (event: TelemetryEvent) => LogVer
 function repeatKeyOf(event: TelemetryEvent): string | undefined {
   if (event.type === 'event.delivery_failed' && event.retryInMs !== undefined)
     return `${event.edge} ${event.event} ${event.error}`
+  if (event.type === 'job' && isDelay(event)) return `${event.service} ${event.job} ${event.code}`
+  if (event.type === 'workflow' && isDelay(event))
+    return `${event.service} ${event.workflow} ${event.code}`
   if (event.type === 'job' && event.change === 'parked') return `${event.id} ${event.detail}`
   if (event.type !== 'error') return undefined
   const { service, operation, code, error, traceId } = event
@@ -87,6 +90,7 @@ function repeatKeyOf(event: TelemetryEvent): string | undefined {
 const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
   stuck: 'error',
   'step-failed': 'warn',
+  'lease-lost': 'warn',
   'event-dropped': 'warn',
   'event-unmatched': 'info',
   compensating: 'info',
@@ -112,17 +116,29 @@ function levelOf(event: TelemetryEvent): LogLevel {
   }
   // The instance has logged the override itself, and its rejections are intended.
   if (event.type === 'call.completed' && isOverrideText(event.code ?? '')) return 'debug'
-  if (event.type === 'event.delivery_failed' && isOverrideText(event.error)) return 'debug'
+  if (isDelay(event)) return isIntendedDelay(event) ? 'debug' : 'warn'
   if (event.type === 'call.completed') return event.code === undefined ? 'debug' : 'warn'
-  if (event.type === 'event.delivery_failed')
-    return event.retryInMs === undefined ? 'error' : 'warn'
   if (event.type === 'workflow') return WORKFLOW_LEVELS[event.change] ?? 'debug'
   if (event.type === 'job') return JOB_LEVELS[event.change] ?? 'debug'
   return LEVELS[event.type] ?? 'info'
 }
 
+/** True if an event will be delivered again, or a job or a step will run again although it has not failed. */
+function isDelay(event: TelemetryEvent): boolean {
+  if (event.type === 'job') return event.change === 'postponed' && event.detail !== undefined
+  if (event.type === 'workflow') return event.change === 'step-delayed'
+  return event.type === 'event.delivery_failed' && event.retryInMs !== undefined
+}
+
+/** True if an operator or the application's own code has asked for the delay. */
+function isIntendedDelay(event: TelemetryEvent): boolean {
+  const code = ('code' in event && event.code) || ''
+  return code === 'HF_RETRY_REQUESTED' || isOverrideText(code)
+}
+
 const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
   error: 'error',
+  'event.delivery_failed': 'error',
   'access.denied': 'warn',
   'schedule.skipped': 'warn',
   'query.routed': 'debug',

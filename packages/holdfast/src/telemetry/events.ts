@@ -183,6 +183,7 @@ export type TelemetryEvent =
       readonly attempts: number
       readonly retryInMs: number | undefined
       readonly error: string
+      readonly code?: Code | undefined
     }
   | {
       /** A run of a workflow changed. The change has been committed. */
@@ -202,6 +203,8 @@ export type TelemetryEvent =
       readonly cycle?: number | undefined
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
+      /** The code with which an attempt of a step has ended, unless it has succeeded. */
+      readonly code?: Code | undefined
       readonly traceId: string | undefined
     }
   | {
@@ -213,6 +216,8 @@ export type TelemetryEvent =
       readonly change: JobChange
       /** The error or reason. It can include the message of an error that the job threw. */
       readonly detail?: string | undefined
+      /** The code with which an attempt has ended, unless it has succeeded. */
+      readonly code?: Code | undefined
       /** For `started`, the time for which the job was ready. At the end of an attempt, its duration. */
       readonly durationMs?: number | undefined
       readonly traceId: string | undefined

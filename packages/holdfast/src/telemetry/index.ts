@@ -46,7 +46,13 @@ export {
   type SpanOrigin,
   type SpanOutput,
 } from './local-tracer.ts'
-export { listCombinedErrors, redactMessage, redactText, SECRET_NAME } from './redact.ts'
+export {
+  listCombinedErrors,
+  redactMessage,
+  redactStack,
+  redactText,
+  SECRET_NAME,
+} from './redact.ts'
 export { createLogger, LOG_LEVELS, type LogSink, type LogSource } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'
 export { reportError } from './report-error.ts'

@@ -23,6 +23,7 @@ const NAME_CHARS_MAX = 100
 const FRAMES_MAX = 20
 const COMBINED_ERRORS_MAX = 5
 const CAUSES_MAX = 20
+const STORED_STACK = { framesMax: 10, charsMax: 3_000 }
 
 /** Matches a name in lowercase without separators. */
 export const SECRET_NAME: RegExp =
@@ -137,6 +138,23 @@ function redactValue(value: unknown, depth: number, budget: Budget): unknown {
 
 function hasJson(value: object): value is { toJSON(): unknown } {
   return 'toJSON' in value && typeof value.toJSON === 'function'
+}
+
+/** Returns the frames of an error, followed by the message and the frames of each cause, as one bounded text. */
+export function redactStack(thrown: unknown): string {
+  const parts: string[] = []
+  // The redacted copy has a bounded depth, and no getter that could throw.
+  let logged: unknown = isError(thrown) ? redactFields(thrown)['error'] : undefined
+  while (typeof logged === 'object' && logged !== null) {
+    const { type, message, stack, cause }: Record<string, unknown> = { ...logged }
+    if (typeof stack !== 'string') break
+    const frames = stack.split('\n').slice(0, STORED_STACK.framesMax).join('\n')
+    parts.push(
+      parts.length === 0 ? frames : `Caused by ${String(type)}: ${String(message)}\n${frames}`,
+    )
+    logged = cause
+  }
+  return parts.join('\n').slice(0, STORED_STACK.charsMax)
 }
 
 function describeError(error: Error): object {

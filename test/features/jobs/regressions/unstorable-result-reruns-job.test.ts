@@ -45,14 +45,14 @@ for (const [problem, value, schema] of [
     await simulateJobs(send, script, INVALID)
   })
 
-test('a job that returns its work as a function is not recorded as completed', async () => {
-  const send = job(mail, database, { ...defaults, run: () => sleep as never })
+test('a job that returns its work as a function is recorded neither as completed nor as failed', async () => {
+  const send = job(mail, database, { ...defaults, run: () => sleep })
   await simulateJobs(
     send,
     async (rig) => {
       await rig.enqueue([0])
       await sleep(3_000)
-      assert.equal(await rig.count(`status = 'failed' and error like '%nothing runs%'`), 1)
+      assert.equal(await rig.count(`status = 'parked' and error like '%nothing runs%'`), 1)
     },
     INVALID,
   )

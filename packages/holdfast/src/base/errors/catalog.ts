@@ -570,8 +570,44 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_JOB_INTERRUPTED: {
     effect: 'none',
     status: 500,
-    title: 'an attempt of a job has to stop',
+    title: 'an attempt has to stop',
     fix: 'Let this error end the function, and pass its `signal` to everything that takes long.',
+  },
+  HF_ATTEMPT_TIMEOUT: {
+    effect: 'none',
+    status: 500,
+    title: 'an attempt exceeded its time limit',
+    fix: 'Raise the `timeout` that the message names, or split the work. An event has 10 seconds, so enqueue a job for longer work.',
+  },
+  HF_LEASE_EXPIRED: {
+    effect: 'unknown',
+    status: 500,
+    title: 'a worker stopped renewing its lease',
+    fix: 'Find out why the process has ended. If its code blocks the event loop, raise the option `lease` of `startWorker` or `serve`.',
+  },
+  HF_OUTCOME_UNKNOWN: {
+    effect: 'unknown',
+    status: 500,
+    title: 'the work may or may not have taken effect',
+    fix: 'If it has not, retry it. If it has, run `holdfast jobs cancel` or `holdfast workflows retry --assume succeeded`.',
+  },
+  HF_FAIL_REQUESTED: {
+    effect: 'none',
+    status: 422,
+    title: 'the function has given up',
+    fix: 'Correct the cause that the message names, and retry the work.',
+  },
+  HF_RETRY_REQUESTED: {
+    effect: 'none',
+    status: 429,
+    title: 'the function has asked for a later attempt',
+    fix: 'Nothing is needed. The work runs again at the time that it has asked for.',
+  },
+  HF_ENDING_NOT_RETURNED: {
+    effect: 'none',
+    status: 500,
+    title: 'a function has not returned how its attempt ends',
+    fix: 'Add `return` before the call, deploy, and retry the work.',
   },
   HF_WORKFLOW_INVALID: {
     effect: 'none',
@@ -608,12 +644,6 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'a step of a workflow has failed for good',
     fix: "Let this error end the workflow's function, which compensates the run, or catch it to continue without the step.",
-  },
-  HF_WORKFLOW_STEP_TIMEOUT: {
-    effect: 'none',
-    status: 500,
-    title: 'a step of a workflow exceeded its time limit',
-    fix: "Raise the step's `timeout`, which for a transaction can be up to 60 seconds, or split its work into several steps.",
   },
   HF_WORKFLOW_RELEASE_REFUSED: {
     effect: 'none',

@@ -5,6 +5,7 @@
  *   D1. Without `--yes`, a command changes nothing and only prints what it would do.
  *   D2. Every change is recorded with its author and reason, and `dead-letters history` shows it.
  */
+import { formatHistory } from '../format-history.ts'
 import { type ActiveSubscription, declaredRoutes } from '../../execution/outbox/index.ts'
 import type { DeadLetterFilter, FailureCause, OrphanedEvents } from '../../events/index.ts'
 import { catalog, escapeText, HoldfastError } from '../../base/errors/index.ts'
@@ -106,10 +107,11 @@ export async function runShow(id: string, folder: string, options: OutputOptions
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dead: letters[0] ?? null, letters })
   if (letters.length === 0) return print(`no dead letter or failing event has the ID ${id}`)
-  for (const { payload, ...rest } of letters) {
+  for (const { payload, history, ...rest } of letters) {
     for (const [name, value] of Object.entries(rest))
       print(`${paint('dim', name.padEnd(12))} ${escapeText(String(value))}`)
     print(`${paint('dim', 'payload'.padEnd(12))} ${JSON.stringify(payload, undefined, 2)}`)
+    for (const line of formatHistory(history)) print(line)
   }
 }
 

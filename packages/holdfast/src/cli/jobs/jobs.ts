@@ -1,6 +1,7 @@
 /**
  * The `holdfast jobs` commands. Stored text is escaped, because it can come from a system's users.
  */
+import { formatHistory } from '../format-history.ts'
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { OperationResults } from '../../features/index.ts'
@@ -73,6 +74,7 @@ export async function runShow(
     const text = typeof value === 'string' ? value : JSON.stringify(value)
     if (value !== null) print(`  ${label.padEnd(10)}  ${escapeText(text)}`)
   }
+  for (const line of formatHistory(job.history)) print(line)
 }
 
 /** Retries or cancels one job, or all that match a filter. */

@@ -2,6 +2,7 @@
  * Formats runs for the `holdfast workflows` commands. Every stored text is escaped, because IDs, inputs
  * and error messages can come from a system's users.
  */
+import { formatHistory } from '../format-history.ts'
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import {
@@ -67,6 +68,13 @@ export function formatDetails(run: InService<WorkflowDetails>): string {
     formatSummary(run),
     ...facts,
     ...section('Steps', timelineOf(run).map(formatStep)),
+    ...run.entries.flatMap((entry) => [
+      ...formatHistory(entry.history, `Unsuccessful attempts of '${entry.name}'`),
+      ...formatHistory(
+        entry.compensationHistory,
+        `Unsuccessful attempts to compensate '${entry.name}'`,
+      ),
+    ]),
     ...section('Unconsumed events', events),
     ...section('History', history),
   ].join('\n')

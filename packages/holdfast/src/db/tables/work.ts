@@ -179,3 +179,13 @@ create index ${table}_breaker_expiry on hf.${table}_breaker (expires_at) where f
 comment on table  hf.${table}_breaker          is 'The failures in a row of each key that has a circuit breaker';
 comment on column hf.${table}_breaker.retry_at is 'End of the cooldown after the last failure';
 `
+
+const ATTEMPT_COLUMNS = 'add column error_code text, add column attempt_history jsonb'
+
+/** Returns the migration that adds the columns of version 0.3. `copy` names a table with the same columns. */
+export const attemptColumnsSql = (table: string, copy?: string): string => `
+alter table hf.${table} ${ATTEMPT_COLUMNS};
+${copy === undefined ? '' : `alter table if exists hf.${copy} ${ATTEMPT_COLUMNS};`}
+comment on column hf.${table}.error_code      is 'How the latest unsuccessful attempt has ended';
+comment on column hf.${table}.attempt_history is 'The first and the latest unsuccessful attempts';
+`

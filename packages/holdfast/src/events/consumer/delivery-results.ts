@@ -7,6 +7,7 @@
  *   R2. No event starts after the response, or behind an unfinished one with its key.
  *   R3. A producer that is not part of the system learns only the class of an error, and not its message.
  */
+import { type AttemptOrigin, originOf, RetryRequest } from '../../execution/work/index.ts'
 import { catalog, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
@@ -16,12 +17,15 @@ import { isThirdParty } from '../../model/index.ts'
 import { isOverridden } from '../../policy/index.ts'
 import { isOperatorOnly, problemReply } from '../../rpc/index.ts'
 import { type OperationContext, reportError, runInContext } from '../../telemetry/index.ts'
-import { isDatabaseDown, isWaiting } from '../delivery/failures.ts'
+import { isDatabaseDown, toResultKind } from '../delivery/failures.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import type { WireResult } from '../envelope/results.ts'
 
 /** The response header that tells the sender that the delivery was a duplicate. */
 const DUPLICATE = 'holdfast-duplicate'
+
+/** Says what to do about an event that times out. */
+export const TIMEOUT_ADVICE = 'an event has 10 seconds, so enqueue a job for longer work'
 
 /** Where an error is reported. */
 export type ErrorContext = OperationContext & { readonly operation: string }
@@ -29,7 +33,12 @@ export type ErrorContext = OperationContext & { readonly operation: string }
 interface Failure {
   readonly error: HoldfastError
   readonly traceId: string
+  /** Present if the event's handler has started. */
+  readonly origin?: AttemptOrigin | undefined
 }
+
+/** Bounds the stacks in one response, so that it stays within the size that a sender accepts. */
+const STACK_BYTES_MAX = 131_072
 
 const STILL_RUNNING = {
   code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
@@ -43,6 +52,7 @@ export class DeliveryResults {
   readonly #stoppedKeys = new Set<string>()
   #outage: Failure | undefined
   #isAnswered = false
+  #stackBytes = 0
 
   constructor(serviceContext: ServiceContext) {
     this.#serviceContext = serviceContext
@@ -71,7 +81,8 @@ export class DeliveryResults {
   /** Records and reports an error. It does not stop the key. */
   fail(sent: Envelope, thrown: unknown, context: ErrorContext): void {
     const failure = report(this.#serviceContext, thrown, context)
-    this.#states.set(sent, failure)
+    const hasStarted = this.#states.get(sent) === 'running'
+    this.#states.set(sent, { ...failure, origin: hasStarted ? this.#originOf(failure) : undefined })
     // With shards, the databases of other events may work.
     if (isDatabaseDown(failure.error) && this.#serviceContext.shards === undefined)
       this.#outage ??= failure
@@ -98,13 +109,21 @@ export class DeliveryResults {
     )
   }
 
+  #originOf({ error, traceId }: Failure): AttemptOrigin {
+    const own =
+      error.code === 'HF_HANDLER_FAILED' || error.code === 'HF_FAIL_REQUESTED' ? error.cause : error
+    const origin = originOf(this.#serviceContext, own, traceId)
+    this.#stackBytes += Buffer.byteLength(JSON.stringify(origin.stack ?? ''))
+    return this.#stackBytes > STACK_BYTES_MAX ? { ...origin, stack: undefined } : origin
+  }
+
   #describe(sent: Envelope): WireResult {
     const { id, edge } = sent
     const state = this.#states.get(sent)
     if (state === undefined) return { id, result: 'later' }
     if (state === 'running') return { id, result: 'later', ...STILL_RUNNING }
     if (typeof state === 'string') return { id, result: 'done' }
-    const { error, traceId } = state
+    const { error, traceId, origin } = state
     const { code, retryAfterMs } = error
     const { system, service } = this.#serviceContext
     const source = edge.slice(0, edge.indexOf('>'))
@@ -116,8 +135,15 @@ export class DeliveryResults {
     const reason = (isTrusted ? describeCause(error) : undefined) ?? kindOf(error)
     const detail = isOperatorOnly(code)
       ? `${reason === undefined ? '' : `${reason}; `}see the service log for details, under trace ${traceId}`
-      : error.detail
-    return { id, result: isWaiting(error) ? 'later' : 'failed', code, detail, retryAfterMs }
+      : (code === 'HF_FAIL_REQUESTED' && reason) || error.detail
+    return {
+      id,
+      result: toResultKind(error),
+      code,
+      detail,
+      retryAfterMs,
+      origin: isTrusted ? origin : undefined,
+    }
   }
 }
 
@@ -145,13 +171,22 @@ export function createHandlerError(cause: unknown): HoldfastError {
 
 /** Server errors are reported to telemetry. */
 function report(serviceContext: ServiceContext, thrown: unknown, context: ErrorContext): Failure {
-  const error = toFailure(thrown)
+  const error = toWireError(serviceContext, toFailure(thrown))
   const { traceId } = context.trace
   if (catalog[error.code].status >= 500 && !isOverridden(error))
     runInContext(context, () =>
       reportError(serviceContext, context.operation, thrown, { code: error.code, traceId }),
     )
   return { error, traceId }
+}
+
+/** Converts the value of `retryAfter` to a delay, and keeps the reason of `fail` out of the problem document (R3). */
+function toWireError({ world }: ServiceContext, error: HoldfastError): HoldfastError {
+  const { code, detail } = error
+  if (error instanceof RetryRequest)
+    return new HoldfastError(code, { detail, retryAfterMs: error.delayMs(world.clock.wallMs()) })
+  if (code !== 'HF_FAIL_REQUESTED') return error
+  return new HoldfastError(code, { detail: 'the handler has returned `fail`', cause: error })
 }
 
 function toResponse({ error, traceId }: Failure, results?: readonly WireResult[]): WireResponse {
@@ -161,7 +196,10 @@ function toResponse({ error, traceId }: Failure, results?: readonly WireResult[]
 
 /** Returns the redacted message of the handler's exception or of its failed statement. */
 function describeCause({ code, cause, detail }: HoldfastError): string | undefined {
-  if (code === 'HF_DB_STATEMENT_FAILED') return toStoredText(detail)
+  if (code === 'HF_DB_STATEMENT_FAILED' || code === 'HF_ENDING_NOT_RETURNED')
+    return toStoredText(detail)
+  if (code === 'HF_DB_TIMEOUT') return TIMEOUT_ADVICE
+  if (isHoldfastError(cause, 'HF_FAIL_REQUESTED')) return cause.detail
   return code === 'HF_HANDLER_FAILED' && cause !== undefined ? describeError(cause) : undefined
 }
 

@@ -34,7 +34,7 @@ import {
   skipIdSql,
   withLockedRows,
 } from '../../execution/outbox/index.ts'
-import { RETRY_SQL } from '../../execution/work/index.ts'
+import { type AttemptRecord, RETRY_SQL } from '../../execution/work/index.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
 export interface DeadLetterFilter {
@@ -83,13 +83,16 @@ const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is n
   and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)
   and ($7::text is null or headers ->> 'account' = $7)`
 
+/** The code of the last error. Version 0.2 has stored it only at the start of the error's text. */
+const CODE = `coalesce(error_code, split_part(error, ':', 1))`
+
 const HAS_ENDED = `status in ('parked', 'failed')`
 const IS_DEAD = `${HAS_ENDED} and ${MATCHES_FILTER}`
 
 // An event that only waits, for example after a lost response, is listed after a minute. An operator who
 // has just set an override looks for its effect, so those events are listed at once.
 const IS_FAILING = `not ${HAS_ENDED} and ${MATCHES_FILTER}
-  and (failures > 0 or enqueued_at < clock_timestamp() - interval '1 minute' or error like 'HF_OVERRIDE_ACTIVE%')`
+  and (failures > 0 or enqueued_at < clock_timestamp() - interval '1 minute' or ${CODE} = 'HF_OVERRIDE_ACTIVE')`
 
 const LETTER_COLUMNS = `name as edge, headers ->> 'event' as event, ordering_key as key, event_id as id,
   coalesce(headers ->> 'account', '') as account, failures as attempts, error as "lastError",
@@ -175,6 +178,8 @@ export interface DeadLetterDetails extends DeadLetter {
   readonly traceparent: string
   /** The number of later messages with the same key that are waiting behind it. */
   readonly blockedCount: number
+  /** Its first and its latest unsuccessful attempts. */
+  readonly history: readonly AttemptRecord[]
 }
 
 /** Returns the dead letters and failing events with this ID, one for each subscriber whose copy failed. */
@@ -205,6 +210,7 @@ async function selectDetails(
 ): Promise<readonly DeadLetterDetails[]> {
   const { rows } = await database.query<DeadLetterDetails>(
     `select ${LETTER_COLUMNS}, ${HAS_ENDED} as "isDead", payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
+       coalesce(attempt_history, '[]') as history,
        (select count(*)::int from hf.waiting_event where ${hasKeySql('dead.name', 'dead.ordering_key')}
           and seq > dead.seq and dead.status <> 'failed') as "blockedCount"
      from (select * from hf.waiting_event where ${MATCHES_FILTER} order by seq limit ${limit}) as dead order by seq`,
@@ -349,7 +355,8 @@ export function decisionAuditStatement(
 
 // A handler runs only while it holds the event's inbox claim. If it failed, the event had not been
 // consumed before, and its changes were rolled back. An invalid message never reached a handler.
-const HAD_NO_EFFECT = `($6 or split_part(error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID'))`
+const HAD_NO_EFFECT = `($6 or ${CODE} in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED', 'HF_MESSAGE_INVALID',
+  'HF_FAIL_REQUESTED', 'HF_RETRY_REQUESTED', 'HF_ENDING_NOT_RETURNED'))`
 
 const AGE_FROM_NOW = `jsonb_build_object('since',
   to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'))`
@@ -384,7 +391,7 @@ export function buildAuditInsert(
 export const AUDITED_COLUMNS =
   'bucket, name as edge, event_id as id, ordering_key as key, headers, payload'
 
-const RENEW = `error = null, key = headers ->> 'event', enqueued_at = clock_timestamp(),
+const RENEW = `error = null, error_code = null, key = headers ->> 'event', enqueued_at = clock_timestamp(),
   headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`
 
 // An event that had given up its place enters again like a new one, so `readyFirstEvents` decides whether it is first.

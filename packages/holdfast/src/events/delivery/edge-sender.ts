@@ -9,14 +9,19 @@
  *       After a failed probe, it is an outage.
  *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
  */
-import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
+import { DELIVERABLE_MS } from '../envelope/retention.ts'
+import { type Code, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { adjustBacklog, type EventRelease, type StoredEvent } from '../../execution/outbox/index.ts'
 import {
-  afterError,
+  afterAttempt,
+  type ClaimedItem,
+  classifyError,
   CRASHES_PARKED,
+  type ErrorClass,
   PARKED_BY_CRASHES,
   type Release,
+  toAttemptRecord,
 } from '../../execution/work/index.ts'
 import {
   DELIVERY_MS_MAX,
@@ -36,8 +41,7 @@ import {
   formatFailure,
   isAmbiguous,
   isOutage,
-  isPermanent,
-  isWaiting,
+  toResultKind,
 } from './failures.ts'
 import { FailureStreaks, type RelayProblem } from './health.ts'
 
@@ -51,15 +55,19 @@ const ASSUMED_CONCURRENCY = 8
 const SUSPECT_CODES = [...AMBIGUOUS_CODES, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS']
 
 /** What the queue has stored about the earlier attempts of an event. */
-export interface History {
-  readonly failures: number
-  readonly crashes: number
-  readonly error: string | null
-  readonly retryingMs: number | null
-  readonly retriedMs: number
-}
+type History = Pick<
+  ClaimedItem,
+  'attempt' | 'failures' | 'crashes' | 'errorCode' | 'retryingMs' | 'retriedMs'
+>
 
-const UNTRIED: History = { failures: 0, crashes: 0, error: null, retryingMs: 0, retriedMs: 0 }
+const UNTRIED: History = {
+  attempt: 1,
+  failures: 0,
+  crashes: 0,
+  errorCode: null,
+  retryingMs: 0,
+  retriedMs: 0,
+}
 
 /** The outcome of a request. The events in neither list were not tried. */
 export interface Sent<Event> {
@@ -161,7 +169,7 @@ export class EdgeSender {
     const { clock } = this.#context.world
     const startedMs = clock.monotonicMs()
     const isSuspect =
-      history.crashes > 0 || SUSPECT_CODES.some((code) => history.error?.startsWith(code))
+      history.crashes > 0 || SUSPECT_CODES.some((code) => code === history.errorCode)
     const wasHealthy = !(isSuspect || this.#isInDoubt) || (await this.#probeHealth())
     let resultOf: (event: Event) => Result | undefined = allDone
     try {
@@ -180,12 +188,10 @@ export class EdgeSender {
       } else if (!isAmbiguous(error)) this.#recordContact()
       if (isDown) {
         for (const first of events.slice(0, 1))
-          this.#reportFailure(
-            first,
-            history.failures,
-            this.backoff.remainingMs(),
-            formatFailure(error),
-          )
+          this.#reportFailure(first, history.failures, this.backoff.remainingMs(), {
+            error: formatFailure(error),
+            code: codeOf(error),
+          })
         return { done: [], endings: [], isOutage: true }
       }
       resultOf = ({ id }) => {
@@ -230,10 +236,7 @@ export class EdgeSender {
         continue
       }
       if (event.key !== '') stoppedKeys.add(event.key)
-      if (result !== undefined)
-        endings.push(
-          this.end(event, result, { ...history, retriedMs: history.retriedMs + durationMs }),
-        )
+      if (result !== undefined) endings.push(this.end(event, result, history, durationMs))
     }
     adjustBacklog(this.#context.database, this.edge.name, -done.length)
     return { done, endings, isOutage: false }
@@ -244,18 +247,39 @@ export class EdgeSender {
     event: StoredEvent,
     result: Exclude<Result, { kind: 'done' }>,
     history: History,
+    durationMs = 0,
   ): EventRelease {
-    const release = { ...this.#decide(event, result, history), key: `${event.headers.event} retry` }
+    const code = codeOf(result.error)
+    const next = this.#decide(event, result, {
+      ...history,
+      retriedMs: history.retriedMs + durationMs,
+    })
+    const origin = 'origin' in result ? result.origin : undefined
+    const times = {
+      attempt: history.attempt,
+      startedAtMs: this.#context.world.clock.wallMs() - durationMs,
+      durationMs,
+    }
+    // An event that was turned away before its handler started, as during a pause, has had no attempt.
+    const record =
+      result.kind === 'later' && origin === undefined
+        ? undefined
+        : {
+            ...toAttemptRecord(result.error, times, origin ?? {}),
+            code,
+            message: formatFailure(result.error),
+          }
+    const release = { ...next, code, record, key: `${event.headers.event} retry` }
     const { status, due, error = '', isFailure = false } = release
     const retryInMs = status === 'parked' || status === 'failed' ? undefined : (due?.inMs ?? 0)
     // A handler that is still running has not failed.
     if (!isHoldfastError(result.error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'))
-      this.#reportFailure(event, history.failures + Number(isFailure), retryInMs, error)
+      this.#reportFailure(event, history.failures + Number(isFailure), retryInMs, { error, code })
     return { event, release }
   }
 
   #decide(
-    { headers: { event } }: StoredEvent,
+    { headers: { event }, ageMs }: StoredEvent,
     { kind, error: cause }: Exclude<Result, { kind: 'done' }>,
     history: History,
   ): Release {
@@ -276,9 +300,19 @@ export class EdgeSender {
       retryingMs: history.retryingMs ?? 0,
       jitter: (1 + this.#context.world.random.float()) / 2,
     }
-    const next: Release = isPermanent(cause)
-      ? { status: 'failed', error, isFailure: true }
-      : afterError(state, cause, kind === 'failed', error)
+    const errorClass = classOf(kind, cause)
+    let next = afterAttempt(state, cause, errorClass, error)
+    // A retry that would arrive too late ends now. The dead letter then has the handler's error, and can be redriven.
+    if (
+      errorClass !== 'waiting' &&
+      next.due?.inMs !== undefined &&
+      ageMs + next.due.inMs > DELIVERABLE_MS
+    )
+      next = {
+        status: 'failed',
+        error: `${error} (an event is retried for at most 7 days)`,
+        isFailure: errorClass === 'failed',
+      }
     const status = next.status === 'failed' && onDeadLetter === 'block' ? 'parked' : next.status
     return { ...next, status, crashes }
   }
@@ -298,9 +332,9 @@ export class EdgeSender {
     event: StoredEvent,
     attempts: number,
     retryInMs: number | undefined,
-    error: string,
+    cause: { readonly error: string; readonly code: Code },
   ): void {
-    const fields = { ...this.#telemetryFields(event), attempts, retryInMs, error }
+    const fields = { ...this.#telemetryFields(event), attempts, retryInMs, ...cause }
     inEventContext(event.headers.traceparent, this.edge.name, () =>
       this.#context.onTelemetry({ type: 'event.delivery_failed', ...fields }),
     )
@@ -335,10 +369,21 @@ export class EdgeSender {
   }
 }
 
+function codeOf(error: unknown): Code {
+  return isHoldfastError(error) ? error.code : 'HF_EVENT_UNDELIVERED'
+}
+
+/** A consumer can use codes that this release does not know, so its result decides whether an attempt is used. */
+function classOf(kind: Result['kind'], error: unknown): ErrorClass {
+  const errorClass = classifyError(error, 'delivery')
+  if (errorClass === 'permanent' || errorClass === 'postponed') return errorClass
+  return kind === 'failed' ? 'failed' : 'waiting'
+}
+
 /** Interprets the error of a whole request (V2). */
 function toResult(error: unknown, isAttributable: boolean): Result {
   if (!isAttributable) return { kind: 'unknown', error }
-  if (isHoldfastError(error)) return { kind: isWaiting(error) ? 'later' : 'failed', error }
+  if (isHoldfastError(error)) return { kind: toResultKind(error), error }
   const detail = isError(error) ? error.name : typeof error
   return { kind: 'failed', error: new HoldfastError('HF_EVENT_UNDELIVERED', { detail }) }
 }

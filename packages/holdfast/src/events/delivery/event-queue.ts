@@ -18,6 +18,7 @@ import {
   WAITING_TABLE,
 } from '../../execution/outbox/index.ts'
 import {
+  leaseMsOf,
   type Outcome,
   PARKED_BY_CRASHES,
   QueueWorker,
@@ -118,7 +119,7 @@ export class EventQueue {
     const { name, tenant, id, owner, bucket } = item
     let isInterrupted = false
     return {
-      lease: { name, tenant, id, owner, bucket, progress: null },
+      lease: { name, tenant, id, owner, bucket, leaseMs: leaseMsOf(this.#context), progress: null },
       started: Promise.resolve(),
       hasNewProgress: false,
       // A request in flight ends by itself, and the inbox makes a second one harmless.

@@ -1,11 +1,10 @@
 /**
- * Classifies the errors of deliveries. The consumer uses it to answer, and the sender for a response
- * that has only a status code.
+ * Tells an outage of a consumer from the error of one event. `classifyError` says what the latter means.
  */
+import { classifyError } from '../../execution/work/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { catalog, type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
+import { type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Random } from '../../base/world/index.ts'
-import { isTurnedAway } from '../../rpc/index.ts'
 
 /** The longest pause of an edge whose consumer or broker is down. */
 export const BACKOFF_MS_MAX = 30_000
@@ -54,17 +53,10 @@ export const AMBIGUOUS_CODES: readonly Code[] = [
 /** True if the error has one of `AMBIGUOUS_CODES`. */
 export const isAmbiguous: (error: unknown) => boolean = isOneOf(...AMBIGUOUS_CODES)
 
-/** True if a retry would be rejected for the same reason. */
-export const isPermanent: (error: unknown) => boolean = isOneOf(
-  'HF_EVENT_EXPIRED',
-  'HF_MESSAGE_INVALID',
-)
-
-/** True if the event only has to wait, which uses no attempt. A missing handler may come with the next deploy. */
-export function isWaiting(error: unknown): boolean {
-  if (!isHoldfastError(error) || isAmbiguous(error)) return false
-  const { code } = error
-  return isTurnedAway(error) || catalog[code].status === 503 || code === 'HF_EVENT_NO_SUBSCRIPTION'
+/** Returns the word of the wire protocol for the class of an error. `later` uses no attempt. */
+export function toResultKind(error: unknown): 'failed' | 'later' {
+  const errorClass = classifyError(error, 'delivery')
+  return errorClass === 'failed' || errorClass === 'permanent' ? 'failed' : 'later'
 }
 
 /** Returns the pause in milliseconds after `failure`, given the number of earlier failures. */

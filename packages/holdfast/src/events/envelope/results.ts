@@ -1,6 +1,8 @@
 /**
  * The consumer's answer for each event of a batch that it has not completed (`docs/reference/wire-protocol.md`).
  */
+import { replaceUnstorable } from '../../execution/background/index.ts'
+import type { AttemptOrigin } from '../../execution/work/index.ts'
 import { escapeText, HoldfastError, isCode } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
 import { parseJson } from '../../model/serialization/index.ts'
@@ -12,6 +14,7 @@ export const BATCH_WAIT = { ms: 1_000, header: 'prefer', value: 'wait=1' } as co
 export const INSTANCE_HEADER = 'holdfast-instance'
 
 const DETAIL_CHARS_MAX = 500
+const STACK_CHARS_MAX = 3_000
 
 /** One member of `results`. `later` without a code means that the event was not tried. */
 export interface WireResult {
@@ -20,12 +23,18 @@ export interface WireResult {
   readonly code?: string
   readonly detail?: string
   readonly retryAfterMs?: number | undefined
+  /** Present if the handler has started, and the sender is part of the system. */
+  readonly origin?: AttemptOrigin | undefined
 }
 
 /** A result as the sender has read it. An event that was not tried has none. */
 export type EventResult =
   | { readonly kind: 'done' }
-  | { readonly kind: 'failed' | 'later'; readonly error: HoldfastError }
+  | {
+      readonly kind: 'failed' | 'later'
+      readonly error: HoldfastError
+      readonly origin?: AttemptOrigin
+    }
 
 /** A delivery that the consumer has answered event by event. */
 export class PartialDeliveryError extends HoldfastError {
@@ -55,7 +64,7 @@ export function readResults(
   if (!Array.isArray(listed)) return undefined
   const results = new Map<string, EventResult>()
   for (const each of listed) {
-    const { id, result, code, detail, retryAfterMs }: Record<string, unknown> = Object(each)
+    const { id, result, code, detail, retryAfterMs, origin }: Record<string, unknown> = Object(each)
     if (typeof id !== 'string') continue
     if (result === 'done') results.set(id, { kind: 'done' })
     if (result !== 'failed' && (result !== 'later' || code === undefined)) continue
@@ -68,7 +77,24 @@ export function readResults(
       ),
       ...(typeof retryAfterMs === 'number' && retryAfterMs > 0 ? { retryAfterMs } : {}),
     })
-    results.set(id, { kind: result, error })
+    results.set(id, {
+      kind: result,
+      error,
+      ...(origin !== undefined && { origin: readOrigin(origin) }),
+    })
   }
   return results
+}
+
+function readOrigin(origin: unknown): AttemptOrigin {
+  const read = (name: keyof AttemptOrigin, charsMax = DETAIL_CHARS_MAX): string | undefined => {
+    const value: unknown = Object(origin)[name]
+    return typeof value === 'string' ? replaceUnstorable(value.slice(0, charsMax)) : undefined
+  }
+  return {
+    worker: read('worker'),
+    release: read('release'),
+    stack: read('stack', STACK_CHARS_MAX),
+    traceId: read('traceId'),
+  }
 }

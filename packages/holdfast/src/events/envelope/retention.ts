@@ -29,7 +29,7 @@
  */
 import { getHybridClock, parseHlc } from '../../base/time/index.ts'
 import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { type Contract, RETENTION_MS_DEFAULT } from '../../model/index.ts'
+import { type Contract, EVENT_AGE_MS_MAX, RETENTION_MS_DEFAULT } from '../../model/index.ts'
 import { type Database, type Executor, isHeldSql } from '../../db/index.ts'
 import { parseDateMs } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
@@ -37,13 +37,16 @@ import { inboxKind, KEY_ORIGINS } from '../../execution/index.ts'
 import type { Envelope } from './envelope.ts'
 
 /** How long the inbox retains an event. It is longer than any outage short of a disaster. */
-const EVENT_RETENTION_MS = 7 * 86_400_000
+const EVENT_RETENTION_MS = EVENT_AGE_MS_MAX
 
 /** A call lasts a minute at most. The rest is for a request that a paused process delivers late. */
 const TRANSIENT_RETENTION_MS = 86_400_000
 
 /** The maximum difference between clocks. It is more than the hybrid logical clock accepts. */
 const CLOCK_SKEW_MS_MAX = 120_000
+
+/** The age up to which a consumer accepts an event. */
+export const DELIVERABLE_MS: number = EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX
 
 /** The number of blocks in one cleanup range. That is 1 MB, or about 10,000 rows. */
 const BLOCKS_PER_RANGE = 128
@@ -68,7 +71,7 @@ export function checkEventAge(
   const emittedMs = parseDateMs(ageFrom)
   if (emittedMs === undefined) return
   const ageMs = world.clock.wallMs() - emittedMs
-  if (ageMs <= EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX) return
+  if (ageMs <= DELIVERABLE_MS) return
   throw new HoldfastError('HF_EVENT_EXPIRED', {
     edge,
     detail: `${event} is ${(ageMs / 86_400_000).toFixed(1)} days old, the limit is 7 days`,

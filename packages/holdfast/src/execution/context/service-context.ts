@@ -48,6 +48,8 @@ export interface ServiceContext {
   readonly public?: PublicOptions | undefined
   /** @defaultValue 'all' */
   readonly role?: Role | undefined
+  /** @defaultValue no name, and the default lease */
+  readonly worker?: WorkerSettings | undefined
   /** `deadline` is set when the instance begins to drain. Running work should end by then. */
   readonly shutdown?: { deadline?: Deadline }
   /** @defaultValue 'enforce' */
@@ -80,6 +82,16 @@ export interface ServiceContext {
    * call is cheap. A lost notification delays delivery by at most one poll interval.
    */
   readonly wake: (edges?: readonly string[]) => void
+}
+
+/** Describes the process as a worker of the work queue. */
+export interface WorkerSettings {
+  /** Identifies the process in the history of attempts. It contains no space. */
+  readonly name?: string | undefined
+  /** Identifies the deployed code there. */
+  readonly release?: string | undefined
+  /** How long a lease lasts after its last renewal. Read it with `leaseMsOf`. @defaultValue 15,000 */
+  readonly leaseMs?: number | undefined
 }
 
 /** The hooks of one feature in one running service. */

@@ -30,7 +30,7 @@ import {
 import { inboxId } from '../inbox-id.ts'
 import {
   type ClaimedItem,
-  LEASE_MS,
+  LEASE_MS_DEFAULT,
   type Release,
   RELEASE_COLUMNS,
   RELEASE_SQL,
@@ -51,7 +51,6 @@ export interface WaitingEvent extends StoredEvent {
  */
 export interface ClaimedEvent extends ClaimedItem {
   readonly event: WaitingEvent
-  readonly crashes: number
   readonly error: string | null
 }
 
@@ -76,7 +75,7 @@ const EVENT_JSON = `json_build_object(
  */
 export const WAITING_TABLE: WorkTable = {
   table: 'waiting_event',
-  claimedSql: `crashes, error, ${EVENT_JSON} as event`,
+  claimedSql: `error, ${EVENT_JSON} as event`,
   isBlockedSql: 'false',
   isNeededSql: 'true',
 }
@@ -486,7 +485,7 @@ const TAKE_ALONG = `
   taken as (
     -- Lease as many of them as the limit on bytes allows.
     update hf.waiting_event
-    set status = 'running', owner = $7, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS}`)}
+    set status = 'running', owner = $7, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS_DEFAULT}`)}
     where ctid = any(array(
         select location
         from (select *, sum(bytes) over (rows unbounded preceding) as total from ready) as each

@@ -12,6 +12,7 @@
  * changed, and has to exclude them itself. Every lock skips locked rows, so the statement never
  * waits. `ctid` is the physical address of a row, which finds a locked row again without an index.
  */
+import { ATTEMPT_SQL } from './history.ts'
 import {
   atMs,
   inMs,
@@ -22,7 +23,6 @@ import {
 } from '../../db/index.ts'
 import type { WorkTable } from './kind.ts'
 import { RECHECK_MS } from './limits.ts'
-import { LEASE_MS } from './transitions.ts'
 import { TURNS_MAX } from './turns.ts'
 
 /** The wait for rows that are locked, usually by another worker's claim. */
@@ -37,6 +37,7 @@ export const LOCKED_MS = 20
  * - `$3`: `Allotment.lanes` as JSON. `ordinality` is a lane's position in that list.
  * - `$4`: `Allotment.accounts` as JSON.
  * - `$5`: the version that the worker declares.
+ * - `$6`: the length of the worker's leases, in milliseconds.
  */
 export const claimSql = (kind: WorkTable): string => `
   -- One time for all new turns, so that the order in which they are added decides between them.
@@ -135,7 +136,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
     update hf.${table} as item
     set status = case when is_blocked then 'blocked' else 'running' end,
       owner = case when not is_blocked then $2 end,
-      wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs(`${LEASE_MS}`)} end,
+      wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs('$6')} end,
       started_at = case when is_blocked or version > $5::int then started_at else clock_timestamp() end
     from chosen
     where item.ctid = row_address
@@ -143,7 +144,9 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
       -- A restored shard can have old copies of items that have continued on another shard. It
       -- claims nothing until its buckets have been compared with those of the other shards.
       and (select hf.is_ownership_checked())
-    returning ordinality, name, tenant, id, account, key, owner, rank, bucket, version, failures,
+    returning ordinality, name, tenant, id, account, key, owner, rank, bucket, version, failures, crashes,
+      error_code as "errorCode",
+      ${ATTEMPT_SQL} as attempt,
       retried_ms as "retriedMs",
       ready_at as "readyAt",
       extract(epoch from now() - ready_at) * 1000 as "waitedMs",

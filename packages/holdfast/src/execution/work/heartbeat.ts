@@ -2,12 +2,13 @@
  * Renews the leases of a worker's attempts with one statement, which also saves their progress and
  * finds cancellations. It has its own connection, so that a busy pool does not cost items their leases.
  */
+import { unconfirmedMsMax } from './lease-duration.ts'
 import { type Database, isHeldSql, isOwnedSql } from '../../db/index.ts'
 import { BackgroundLoop } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import type { Lease, QueueDefinition, WorkAttempt } from './kind.ts'
 import { select } from './poll.ts'
-import { LEASE_MS, renewSql } from './transitions.ts'
+import { renewSql } from './transitions.ts'
 
 /** The interval of the loop while attempts run. */
 const TICK_MS = 1_000
@@ -16,9 +17,6 @@ const IDLE_MS = 60_000
 /** The age at which a lease is renewed. An attempt that ends sooner needs no renewal. */
 const RENEW_AFTER_MS = 1_500
 const TIMEOUT = { timeoutMs: 3_000 }
-
-/** A lease that has not been confirmed for this long is about to expire. */
-export const UNCONFIRMED_MS_MAX: number = LEASE_MS - 500
 
 /** An attempt whose lease this worker holds. */
 interface Held {
@@ -139,7 +137,10 @@ export class LeaseKeeper {
       held.cancelExpiry?.()
       if (state === 'held' || state === 'canceled') held.confirmedMs = sentMs
       if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
-      const leftMs = Math.max(0, held.confirmedMs + UNCONFIRMED_MS_MAX - clock.monotonicMs())
+      const leftMs = Math.max(
+        0,
+        held.confirmedMs + unconfirmedMsMax(this.#context) - clock.monotonicMs(),
+      )
       // The renewal has failed, so the attempt is interrupted just before another worker can take
       // its item. That is unnecessary on an embedded database, which no other worker can open.
       if (state === undefined && !database.exclusive)
@@ -164,7 +165,9 @@ const heartbeatSql = (table: string): string => `
   with lease as materialized (
     select *
     from rows from (
-      json_to_recordset($1::text::json) as (name text, tenant text, id uuid, owner text, progress text, bucket int)
+      json_to_recordset($1::text::json) as (
+        name text, tenant text, id uuid, owner text, progress text, bucket int, "leaseMs" float8
+      )
     ) with ordinality
   ),
 
@@ -172,7 +175,7 @@ const heartbeatSql = (table: string): string => `
   -- held: the lock usually belongs to its own attempt, and no poll can take a locked item.
   renewed as (
     update hf.${table} as item
-    set ${renewSql('item')},
+    set ${renewSql('item', '"leaseMs"')},
       progress = coalesce(lease.progress::jsonb, item.progress)
     from
       lease,

@@ -10,6 +10,7 @@
  *   P2. Except in a sweep, every scan starts where the previous one found the earliest work. It thus
  *       skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
  */
+import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
 import { assert } from '../../base/errors/index.ts'
 import {
   atMs,
@@ -17,6 +18,7 @@ import {
   epochMs,
   isHeldSql,
   isOwnedSql,
+  OPTIMIZATION_FENCE,
   queryByIndex,
   sqlTag,
   USE_BREAKER_EXPIRY_INDEX,
@@ -191,6 +193,12 @@ const pollSql = (table: string): string => `
     update hf.${table} as item
     set crashes = crashes + is_crash::int,
       error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
+      -- An expired lease is an interrupted attempt, which its own worker could not record.
+      error_code = case when item.owner is null then error_code else 'HF_LEASE_EXPIRED' end,
+      attempt_history = (
+        select ${appendRecordSql('attempt_history', 'record')}
+        from (select ${EXPIRED_RECORD_SQL} as record ${OPTIMIZATION_FENCE}) as expired
+      ),
       ${SET_READY_OR_PARKED}
     from due
     where item.ctid = row_address

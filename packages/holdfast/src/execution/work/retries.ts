@@ -1,28 +1,31 @@
 /**
- * Decides what happens to an item after an attempt that has not completed it. It does no I/O.
+ * Decides what happens to a job, a step or an event after an attempt that has not completed it. It does no I/O.
  */
 import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { DueTime } from '../../base/time/index.ts'
-import { describeError } from '../background/index.ts'
-import type { RetryPolicy } from '../../model/index.ts'
-import type { Release } from './transitions.ts'
+import { FIRST_RETRY_MS, type RetryPolicy } from '../../model/index.ts'
 import { isOverridden } from '../../policy/index.ts'
+import { describeError } from '../background/index.ts'
+import { type ErrorClass, errorCodeOf, unwrapError } from './classify-error.ts'
+import { RetryRequest } from './endings.ts'
+import { InterruptedError } from './function-runner.ts'
+import type { Release } from './transitions.ts'
 
 /** What the decision depends on. */
 export interface RetryState {
   readonly retry: RetryPolicy
   /** The failed attempts before this one. */
   readonly failures: number
-  /** The time since the first setback after the last progress. */
+  /** The time since the first unsuccessful attempt that followed the last progress. */
   readonly retryingMs: number
   /** The part of that time that attempts and their delays have taken, without pauses and backlogs. */
   readonly retriedMs: number
   /** A random number in [0.5, 1). */
   readonly jitter: number
+  /** True if the attempt has called a function that `maxAttempts: 1` allows to start only once. */
+  readonly hasUsedOnlyStart?: boolean
 }
-
-const FIRST_RETRY_MS = 1_000
 
 /** Work that Holdfast has turned away, and a parked item, resume within this time after a repair. */
 const RECHECK_MS_MAX = 300_000
@@ -30,33 +33,50 @@ const RECHECK_MS_MAX = 300_000
 /** An operator who clears an override expects the work to resume soon. */
 const OVERRIDE_RECHECK_MS = 30_000
 
-/** Only a failure of the item itself counts as an attempt. */
-export function afterError(
+/** Returns how an attempt that has ended with an error is released. `text` replaces the description of the error. */
+export function afterAttempt(
   state: RetryState,
-  cause: unknown,
-  isFailure: boolean,
-  error: string = describeError(cause),
+  thrown: unknown,
+  errorClass: ErrorClass,
+  text?: string,
 ): Release {
-  const { retry, failures, jitter } = state
-  if (isFailure && failures + 1 >= retry.maxAttempts) return { status: 'failed', error, isFailure }
+  const cause = unwrapError(thrown)
+  const error =
+    text ?? (isHoldfastError(cause, 'HF_FAIL_REQUESTED') ? cause.detail : describeError(cause))
+  const code = errorCodeOf(cause)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
-  const backoffMs = Math.min(
-    isFailure ? exponentialBackoffMs(FIRST_RETRY_MS, failures) : recheckMs(state),
-    retry.maxDelayMs,
-  )
-  if (isOverridden(cause)) {
-    const inMs = retryAfterMs + jitter * Math.min(backoffMs, OVERRIDE_RECHECK_MS)
-    return { status: 'scheduled', due: { inMs }, error }
+  if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure: true }
+  if (errorClass === 'failed')
+    return { ...afterFailure(state, retryAfterMs, error), code, isFailure: true }
+  if (errorClass === 'postponed') {
+    // The request of an event's handler reaches the sender as `retryAfterMs`.
+    const due = cause instanceof RetryRequest ? cause.due : { inMs: retryAfterMs }
+    return { ...retryAt(state, due, text ?? ''), code }
   }
-  const listedMs = isFailure ? retry.delaysMs?.[failures] : undefined
-  const inMs = retryAfterMs + (listedMs ?? jitter * backoffMs)
-  // The time that an item has waited without failing must not cost it its retries.
-  const retriedMs = isFailure && failures === 0 ? 0 : state.retriedMs
-  return { ...retryAt({ ...state, retriedMs }, { inMs }, error), isFailure }
+  if (state.hasUsedOnlyStart === true) return parkInterrupted(code)
+  if (cause instanceof InterruptedError && cause.reason === 'handover')
+    return { status: 'ready', code }
+  const backoffMs = Math.min(recheckMs(state), state.retry.maxDelayMs)
+  if (!isOverridden(cause))
+    return { ...retryAt(state, { inMs: retryAfterMs + state.jitter * backoffMs }, error), code }
+  // An operator's pause must fail no work, so it does not count toward `retry.maxDuration`.
+  const inMs = retryAfterMs + state.jitter * Math.min(backoffMs, OVERRIDE_RECHECK_MS)
+  return { status: 'scheduled', due: { inMs }, error, code }
+}
+
+function afterFailure(state: RetryState, retryAfterMs: number, error: string): Release {
+  const { retry, failures, jitter } = state
+  if (failures + 1 >= retry.maxAttempts) return { status: 'failed', error }
+  const delayMs =
+    retry.delaysMs?.[failures] ??
+    jitter * exponentialBackoffMs(FIRST_RETRY_MS, failures, retry.maxDelayMs)
+  // The time that an item has waited before its first failure must not cost it its retries.
+  const retriedMs = failures === 0 ? 0 : state.retriedMs
+  return retryAt({ ...state, retriedMs }, { inMs: retryAfterMs + delayMs }, error)
 }
 
 /** Schedules the next attempt, unless the item has been retried for too long. */
-export function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error = ''): Release {
+function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error: string): Release {
   if (retriedMs < retry.maxDurationMs) return { status: 'scheduled', due, error, retriedMs }
   return {
     status: 'failed',
@@ -64,25 +84,26 @@ export function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error = 
   }
 }
 
-/** Applies only if the attempt still has its lease, as after a failover or if it has canceled itself. */
-export function afterFence(state: RetryState): Release {
-  return retryAt(
-    state,
-    { inMs: state.jitter * recheckMs(state) },
-    'The attempt was canceled, or lost its lease or its database',
-  )
+/** Parks work whose only start has ended without an outcome. `cause` is the code with which it has ended. */
+export function parkInterrupted(cause: string): Release & { readonly error: string } {
+  const detail =
+    `it was interrupted (${cause}), and \`maxAttempts: 1\` forbids a second start. ` +
+    'Find out whether it took effect before you retry it'
+  const error = new HoldfastError('HF_OUTCOME_UNKNOWN', { detail })
+  return { status: 'parked', error: describeError(error), code: error.code }
 }
 
-/** Parks an item that this release cannot read. It is offered again, because another release may. */
+/** Parks an item that this release cannot handle. It is offered again, because another release may be able to. */
 export function park(state: Pick<RetryState, 'retryingMs' | 'jitter'>, cause: unknown): Release {
   return {
     status: 'parked',
     due: { inMs: state.jitter * recheckMs(state) },
     error: describeError(cause),
+    code: errorCodeOf(cause),
   }
 }
 
-/** Waiting for as long as the problem has lasted doubles the delay without a counter. */
+/** Returns the delay before another look at a problem. It equals the problem's age, so it doubles without a counter. */
 function recheckMs({ retryingMs }: Pick<RetryState, 'retryingMs'>): number {
   return Math.min(Math.max(FIRST_RETRY_MS, retryingMs), RECHECK_MS_MAX)
 }

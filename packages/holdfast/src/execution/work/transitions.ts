@@ -2,13 +2,12 @@
  * Changes the status of an item. Most exports are assignments for the `set` clause of an update, so
  * that every kind of work keeps the columns consistent in the same way.
  */
+import { appendRecordSql, type AttemptRecord } from './history.ts'
+import type { Code } from '../../base/errors/index.ts'
 import type { DueTime } from '../../base/time/index.ts'
 import { atMs, type Database, inMs, OPTIMIZATION_FENCE, queryByIndex } from '../../db/index.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
-
-/** How long a lease lasts after its last renewal. */
-export const LEASE_MS = 15_000
 
 /** A live worker renews its leases within this time after the database has returned. */
 export const RENEWAL_MS_MAX = 5_000
@@ -17,7 +16,7 @@ export const RENEWAL_MS_MAX = 5_000
  * Returns the assignment that makes a lease last for at least `ms` from now. `row` is the alias of
  * the table, and `ms` is a SQL expression.
  */
-export function renewSql(row: string, ms: string = `${LEASE_MS}`): string {
+export function renewSql(row: string, ms: string): string {
   return `wake_at = greatest(${row}.wake_at, ${inMs(ms)})`
 }
 
@@ -61,6 +60,9 @@ export const RETRY_SQL: string = `${setStatusSql(`'ready'`, RETRIED_WAKE_AT)},
   retried_ms = 0,
   crashes = least(crashes, ${CRASHES_PARKED - 1})`
 
+/** True for an item that waits for an operator to find out whether it has taken effect. */
+export const IS_OUTCOME_UNKNOWN_SQL = `(status = 'parked' and error_code is not distinct from 'HF_OUTCOME_UNKNOWN')`
+
 /** How an attempt ends that has not completed its item. */
 export interface Release {
   /**
@@ -73,6 +75,10 @@ export interface Release {
   readonly due?: DueTime
   /** The error to store. An empty string clears it. @defaultValue the stored error */
   readonly error?: string | undefined
+  /** Says how the attempt has ended. Later decisions read it instead of `error`. @defaultValue the stored code */
+  readonly code?: Code
+  /** What is added to the history. It is absent if no code of the application has started. */
+  readonly record?: AttemptRecord | undefined
   /** True if it counts toward `retry.maxAttempts`. */
   readonly isFailure?: boolean
   /**
@@ -89,9 +95,15 @@ export interface Release {
   readonly key?: string
 }
 
+/**
+ * Releases an item whose function has ignored a shutdown. That function ends only with its process, so the item
+ * keeps its place in the limits, and is not started again, until the process has had time to exit.
+ */
+export const UNTIL_PROCESS_ENDS: Release = { status: 'running', due: { inMs: 15_000 } }
+
 /** The columns of a `Release` that `toReleaseRow` has converted, for `json_to_record`. */
 export const RELEASE_COLUMNS = `to_status text, at_ms float8, in_ms float8, new_error text,
-  is_failure boolean, used_ms float8, new_crashes int, new_key text`
+  is_failure boolean, used_ms float8, new_crashes int, new_key text, new_code text, new_record jsonb`
 
 /** Converts a release to an object with `RELEASE_COLUMNS`. */
 export function toReleaseRow({
@@ -102,6 +114,8 @@ export function toReleaseRow({
   retriedMs,
   crashes,
   key,
+  code,
+  record,
 }: Release): object {
   const times = (due !== undefined || status !== 'parked') && {
     at_ms: due?.atMs ?? 0,
@@ -115,6 +129,8 @@ export function toReleaseRow({
     used_ms: retriedMs,
     new_crashes: crashes,
     new_key: key,
+    new_code: code,
+    new_record: record,
   }
 }
 
@@ -135,6 +151,8 @@ end`
  * setback: the attempt has ended without completing the item, whether or not it counts as a failure.
  */
 export const RELEASE_SQL: string = `error = nullif(coalesce(new_error, error), ''),
+  error_code = coalesce(new_code, error_code),
+  attempt_history = ${appendRecordSql('attempt_history', 'new_record')},
   failures = failures + is_failure::int,
   ${setStatusSql('to_status', RELEASED_WAKE_AT)},
   -- An attempt that has ended shows that the item does not kill its process. A handover cuts the

@@ -27,13 +27,14 @@ import {
   type Usage,
   waitsForEnds,
 } from './limits.ts'
-import { LEASE_MS } from './transitions.ts'
 
 /** Lengthens a window, because requests take different times to reach a provider. */
 const WINDOW_MARGIN = { ratio: 0.1, msMax: 1_000 }
 
 /** Selects the queue and the keys whose usage a claim needs. */
 export interface UsageRequest {
+  /** The length of the worker's leases. */
+  readonly leaseMs: number
   readonly kind: WorkTable
   readonly queue: QueueDefinition
   readonly limits: Limits
@@ -139,7 +140,7 @@ export async function lockUsage(tx: Transaction, request: UsageRequest): Promise
  * `confirmStarts` shortens them (C3 in `claim.ts`).
  */
 export function reserveStarts(
-  { kind, queue, limits }: UsageRequest,
+  { kind, queue, limits, leaseMs }: UsageRequest,
   owner: string,
   usage: Usage,
   items: readonly ClaimedItem[],
@@ -157,7 +158,7 @@ export function reserveStarts(
   const text = `
     insert into hf.${kind.table}_start (owner, position, scope, count, bucket, window_ms, expires_at)
     select $1::text, row_number() over (order by scope, bucket), scope, count(*), bucket, ms,
-      ${inMs(`(ms + ${LEASE_MS})`)}
+      ${inMs(`(ms + ${leaseMs})`)}
     from json_to_recordset($2::text::json) as given(scope text, bucket int, ms float8)
     group by scope, bucket, ms`
   return { text, params: [owner, JSON.stringify(starts)], isPlannedOnce: true }

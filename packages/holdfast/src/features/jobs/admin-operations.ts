@@ -5,7 +5,7 @@
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
-import { breakerThresholds } from '../../execution/work/index.ts'
+import { type AttemptRecord, breakerThresholds } from '../../execution/work/index.ts'
 import {
   type AdminOperations,
   change,
@@ -24,6 +24,7 @@ import {
   type JobFilter,
   type JobPayloads,
   type JobSummary,
+  readHistory,
   readPayloads,
 } from './admin.ts'
 import { isJobId } from './client.ts'
@@ -32,7 +33,10 @@ import { isJobId } from './client.ts'
 export interface JobResults {
   /** Newest first. */
   'jobs.list': readonly JobSummary[]
-  'jobs.show': JobSummary & { readonly payloads: JobPayloads | null }
+  'jobs.show': JobSummary & {
+    readonly payloads: JobPayloads | null
+    readonly history: readonly AttemptRecord[]
+  }
   'jobs.retry': ChangedJobs
   'jobs.cancel': ChangedJobs
 }
@@ -72,7 +76,7 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   'jobs.show': read(['name', 'id'], async (call) => {
     const { database, job } = await findOne(call)
     const payloads = call.canReadPayloads ? await readPayloads(database, job) : null
-    return { ...redact(call, job), payloads }
+    return { ...redact(call, job), payloads, history: await readHistory(database, job) }
   }),
   'jobs.retry': change([...FILTER, 'all', 'dryRun'], (call) => apply(call, 'retry')),
   'jobs.cancel': change([...FILTER, 'all', 'dryRun'], (call) => apply(call, 'cancel')),

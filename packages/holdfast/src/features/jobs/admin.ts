@@ -21,6 +21,7 @@ import {
 import type { JobProgress, JobStatus } from '../../model/index.ts'
 import type { JobParent } from './enqueue.ts'
 import {
+  type AttemptRecord,
   BATCH_ROWS,
   CANCEL_SQL,
   cooldownEndSql,
@@ -183,6 +184,18 @@ export async function readPayloads(
     [name, tenant, id],
   )
   return rows[0] ?? null
+}
+
+/** Returns the first and the latest unsuccessful attempts of a job. */
+export async function readHistory(
+  database: Database,
+  { name, tenant, id }: JobSummary,
+): Promise<readonly AttemptRecord[]> {
+  const { rows } = await database.query<{ history: AttemptRecord[] | null }>(
+    'select attempt_history as history from hf.job where name = $1 and tenant = $2 and id = $3',
+    [name, tenant, id],
+  )
+  return rows[0]?.history ?? []
 }
 
 /** Counts the jobs that `changeJobs` would change. */

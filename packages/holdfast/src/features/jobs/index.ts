@@ -20,8 +20,9 @@ export { decodeValue, jobValues } from './values.ts'
 export type { AttemptOptions } from './attempt.ts'
 export { deriveKey } from './idempotency-key.ts'
 export { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from './enqueue.ts'
-export { HANDOVER_MS, ObservedSignal, WriteRetrier } from './interruptions.ts'
-export { fence, isFenced, updateHeldSql } from './lease.ts'
+export { commitFenced, TRANSACTION_MS } from './fenced-commit.ts'
+export { WriteRetrier } from './write-retrier.ts'
+export { updateHeldSql } from './lease.ts'
 export { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from './tables.ts'
 export {
   addReceipts,

@@ -7,16 +7,15 @@
  *       transaction commits before it or not at all.
  *   F2. It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { findDatabaseError, inMs, type Statement } from '../../db/index.ts'
-import { type Lease, LEASE_MS, renewSql } from '../../execution/work/index.ts'
-import { NOT_HELD_SQLSTATE } from './tables.ts'
+import { inMs, type Statement } from '../../db/index.ts'
+import { appendRecordSql, type Lease, renewSql } from '../../execution/work/index.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {
   readonly commits: number
 }
 
-const RENEW = renewSql('job')
+const RENEW = renewSql('job', '$7')
 const SAVE_PROGRESS = 'progress = coalesce($5::text::jsonb, job.progress)'
 
 /** An expression that raises the error for which `isFenced` is true. */
@@ -47,39 +46,49 @@ export function updateHeldSql(key: string, assignments: string, condition: strin
  * - $4: the owner of the lease (F1).
  * - $5: the progress as JSON, or null to keep the stored one.
  * - $6: the number of commits that the attempt knows of (F2).
- * - $7, $8: the values of the `FencedChange`.
+ * - $7: the length of the lease in milliseconds.
+ * - $8 and above: the values of the `FencedChange`.
  */
 const fencedSql = (assignments: string): string =>
   updateHeldSql(
     '$1, $2, $3',
     `${SAVE_PROGRESS}, ${assignments}`,
-    'job.owner = $4 and not job.is_canceled and job.commits >= $6',
+    // The last condition gives $7 a type in the fences that do not renew the lease.
+    'job.owner = $4 and not job.is_canceled and job.commits >= $6 and $7::float8 > 0',
   )
 
 /** True if the new checkpoint equals the stored one. Only a different checkpoint counts as progress. */
-const IS_SAME = 'job.checkpoint::text is not distinct from $7::text'
+const IS_SAME = 'job.checkpoint::text is not distinct from $8::text'
 
 /** The assignments that end a job's lease and start its retention. */
 const END = `expires_at = ${inMs('job.retention_ms')}, owner = null, wake_at = null`
 
+/** Stores the number of failures `$9` and the record `$10`. A repetition of the write adds no second record. */
+const COUNT_FAILURE = `failures = $9,
+  error_code = $10::text::jsonb ->> 'code',
+  attempt_history = ${appendRecordSql('job.attempt_history', 'nullif($10::text::jsonb, job.attempt_history -> -1)')}`
+
 const FENCES = {
   lock: fencedSql(RENEW),
   commit: fencedSql(`${RENEW}, commits = job.commits + 1`),
-  checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $7::text::json,
+  checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $8::text::json,
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(
-    `status = 'completed', result = $7::text::json, checkpoint = null, error = null, ${END}`,
+    `status = 'completed', result = $8::text::json, checkpoint = null, error = null, ${END}`,
   ),
-  giveUp: fencedSql(`${RENEW}, final_error = $7, failures = $8`),
+  giveUp: fencedSql(`${RENEW}, final_error = $8, ${COUNT_FAILURE}`),
+  countFailure: fencedSql(`${RENEW}, error = $8, ${COUNT_FAILURE},
+    setback_at = now(),
+    retrying_since = coalesce(job.retrying_since, now())`),
   fail: fencedSql(
     `status = 'failed', error = job.final_error, final_error = null, crashes = 0, ${END}`,
   ),
   extend:
-    fencedSql(`${renewSql('job', `(${LEASE_MS} + $7::float8)`)}, error = coalesce($8, job.error),
-    setback_at = case when $8::text is not null then now() else job.setback_at end,
-    retrying_since = coalesce(job.retrying_since, case when $8::text is not null then now() end)`),
+    fencedSql(`${renewSql('job', '($7::float8 + $8::float8)')}, error = coalesce($9, job.error),
+    setback_at = case when $9::text is not null then now() else job.setback_at end,
+    retrying_since = coalesce(job.retrying_since, case when $9::text is not null then now() end)`),
 }
 
 /**
@@ -89,22 +98,18 @@ const FENCES = {
  * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes and of retry time start again.
  * - `complete` ends the job with a result.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
+ * - `countFailure` records a failure after which the attempt keeps its lease.
  * - `extend` makes the lease last for `ms` more than usual, and can record an error.
  */
 export type FencedChange =
   | readonly [kind: 'lock' | 'commit' | 'fail']
   | readonly [kind: 'checkpoint' | 'complete', json: string | null]
-  | readonly [kind: 'giveUp', error: string, failures: number]
+  | readonly [kind: 'giveUp' | 'countFailure', error: string, failures: number, record: string]
   | readonly [kind: 'extend', ms: number, error: string | null]
 
 /** Returns the statement that fences a transaction (F1, F2). */
 export function fence(lease: JobLease, [kind, ...values]: FencedChange): Statement {
-  const { name, tenant, id, owner, progress, commits } = lease
-  const params = [name, tenant, id, owner, progress, commits, ...values]
+  const { name, tenant, id, owner, progress, commits, leaseMs } = lease
+  const params = [name, tenant, id, owner, progress, commits, leaseMs, ...values]
   return { text: FENCES[kind], params, isPlannedOnce: true }
-}
-
-/** True if a fence has caused the error. */
-export function isFenced(error: unknown): boolean {
-  return Reflect.get(Object(findDatabaseError(error)?.data), 'sqlState') === NOT_HELD_SQLSTATE
 }

@@ -15,7 +15,7 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import type { DueWork } from '../../execution/background/index.ts'
-import { CANCEL_SQL } from '../../execution/work/index.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
 import { deriveKey } from './idempotency-key.ts'
 
@@ -59,6 +59,12 @@ export interface StoredSchedule {
 const LAST_JOB =
   'hf.job where (job.name, job.tenant, job.id) = (stored.name, stored.tenant, last_job)'
 
+/**
+ * True for a job that the next slot has to wait for. A job that is parked with an unknown outcome no longer runs,
+ * and one deploy must not stop its schedule until an operator has looked at it.
+ */
+const HOLDS_UP_SCHEDULE = `expires_at is null and not ${IS_OUTCOME_UNKNOWN_SQL}`
+
 /** Selects the `StoredSchedule`s that this shard owns. */
 export const SELECT_SCHEDULES: string = `
   select stored.ctid::text as location, name, tenant, id, bucket, cron, time_zone as "timeZone",
@@ -68,7 +74,7 @@ export const SELECT_SCHEDULES: string = `
     ${epochMs('now()')} as "nowMs",
     coalesce(error, (select case when not is_canceled then job.error end from ${LAST_JOB})) as error,
     (
-      select case when expires_at is null then json_build_object(
+      select case when ${HOLDS_UP_SCHEDULE} then json_build_object(
         'id', job.id,
         'ageMs', ${epochMs('now()')} - ${epochMs('enqueued_at')},
         'isRetrying', status = 'scheduled' and job.error is not null
@@ -198,7 +204,7 @@ const ENQUEUE = `
     context,
     wake_at, retention_ms, bucket,
     account,
-    error, retrying_since, setback_at
+    error, error_code, retrying_since, setback_at
   )
   select name, tenant, given.id, 'ready', key, version, input,
     context || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
@@ -212,7 +218,7 @@ const ENQUEUE = `
     join hf.job_schedule as stored on stored.ctid = location
     left join lateral (
       -- A job inherits the error of the one that it replaces, so that alerts see how long the schedule has failed.
-      select job.error, retrying_since, setback_at
+      select job.error, error_code, retrying_since, setback_at
       from ${LAST_JOB}
         and replaces is not null
       ${OPTIMIZATION_FENCE}
@@ -286,7 +292,7 @@ export const JOB_SCHEDULE_DUE_WORK: DueWork = {
     where next_at is not null
       and error is null
       and ${isOwnedSql()}
-      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and expires_at is null))
+      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE}))
     group by 1
     union all
     select concat('retry of ', name), wake_at, 1, null, enqueued_at

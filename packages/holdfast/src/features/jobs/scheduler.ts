@@ -5,7 +5,7 @@
  * Invariants:
  *   S1. A slot's job commits together with the advance of its locked schedule, and only if the slot is
  *       later than the last one. No slot is therefore enqueued twice.
- *   S2. A schedule has at most one unfinished job, apart from those that an operator has requested.
+ *   S2. A schedule has at most one unfinished job, apart from those that an operator has requested or must resolve.
  *   S3. Every step moves a schedule into the future, even if it fails. A schedule that is due therefore
  *       waits for at most one step of each other schedule.
  *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.

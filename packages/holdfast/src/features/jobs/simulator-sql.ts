@@ -6,6 +6,7 @@ import type { DueWork } from '../../execution/background/index.ts'
 import {
   CANCEL_SQL,
   CRASHES_PARKED,
+  IS_OUTCOME_UNKNOWN_SQL,
   type Limits,
   limitsOf,
   SCOPE_SQL,
@@ -109,6 +110,8 @@ export const JOB_DUE_WORK: DueWork = {
       where expires_at is null
         and ${isOwnedSql()}
         and not ${isLeftOut}
+        -- Work with one attempt has asked to wait for an operator if a fault interrupts it.
+        and not ${IS_OUTCOME_UNKNOWN_SQL}
         and (status <> 'ready'
           or rate_end is not null
           or not exists (select from running where running.name = job.name or job.crashes > 1))

@@ -1,11 +1,14 @@
 /**
  * The tables in which jobs are stored.
  */
-import { BUCKET_COLUMN, type Migration, WORK_COLUMNS, workTablesSql } from '../../db/index.ts'
-import { CRASHES_PARKED } from '../../execution/work/index.ts'
-
-/** The SQLSTATE that `hf.assert_job_held` raises. */
-export const NOT_HELD_SQLSTATE = 'HF0J1'
+import {
+  attemptColumnsSql,
+  BUCKET_COLUMN,
+  type Migration,
+  WORK_COLUMNS,
+  workTablesSql,
+} from '../../db/index.ts'
+import { CRASHES_PARKED, NOT_HELD_SQLSTATE } from '../../execution/work/index.ts'
 
 /**
  * True for an unfinished job with a unique key. It is the condition of the index `job_unique`, which allows two such
@@ -151,4 +154,7 @@ for each row when (new.parent is not null) execute function hf.end_child_job();
 `
 
 /** See `Feature.migrations` for the rules. */
-export const JOB_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'jobs', sql: INITIAL }]
+export const JOB_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'jobs', sql: INITIAL },
+  { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
+]

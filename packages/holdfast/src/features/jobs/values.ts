@@ -2,6 +2,7 @@
  * Checks the values that a job stores.
  */
 import { types } from 'node:util'
+import { HoldfastError } from '../../base/errors/index.ts'
 import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
 
@@ -21,10 +22,15 @@ export async function encodeValue(
   const schema = job[part]
   if (schema !== undefined)
     return (await serializeBounded(schema, value, `the ${part} of '${job.name}'`)).text ?? null
-  if (part === 'result' && (typeof value === 'function' || types.isGeneratorObject(value)))
+  if (part === 'result' && types.isGeneratorObject(value))
     throw invalidValue(
-      `'${job.name}' has returned a function or a generator, which nothing runs. Do its work in \`run\``,
+      `'${job.name}' has returned a generator, which nothing runs. Do its work in \`run\``,
     )
+  // The function may be a by-product of work that has succeeded, or the work itself, as in `run: () => sendMail`.
+  if (part === 'result' && typeof value === 'function')
+    throw new HoldfastError('HF_OUTCOME_UNKNOWN', {
+      detail: `'${job.name}' has returned a function, which nothing runs. Call it, or do not return it`,
+    })
   // A result without a schema is dropped instead of rejected. An existing function that is reused as a job
   // often returns something that nobody reads, and its work has succeeded by now.
   if (value === undefined || part === 'result') return null

@@ -4,6 +4,8 @@
  *
  * Entries are never modified, so a copy of the journal is a cheap draft that is discarded if it cannot be saved.
  */
+import type { Code } from '../../base/errors/index.ts'
+import type { AttemptRecord } from '../../execution/work/index.ts'
 import type { WorkflowFailure } from '../../model/index.ts'
 import type { StepKind, WorkflowChange } from '../../telemetry/index.ts'
 
@@ -16,6 +18,8 @@ export type StoredFailure = WorkflowFailure & { readonly data?: string | undefin
 /** The failed and delayed attempts of a step, or of its compensation once that has begun. */
 export interface Setback {
   readonly error: string
+  /** The code of that error, if an attempt has thrown it or was interrupted. */
+  readonly code?: Code | undefined
   readonly failures: number
   readonly sinceMs: number
   /** The part of `retry.maxDuration` that has been used. */
@@ -76,6 +80,12 @@ export interface Entry extends Sent {
   readonly dueAtMs?: number | undefined
   /** True from before an attempt until its outcome is saved. */
   readonly isInFlight?: boolean | undefined
+  /** True if the latest attempt has begun with `maxAttempts: 1`, so that only an operator may repeat it. */
+  readonly startsOnlyOnce?: boolean | undefined
+  /** The unsuccessful attempts of the step. */
+  readonly history?: readonly AttemptRecord[] | undefined
+  /** The unsuccessful attempts since its compensation has begun. */
+  readonly compensationHistory?: readonly AttemptRecord[] | undefined
   /** The text from `encodeResult`, once the step has succeeded. */
   readonly output?: string | undefined
   /** True if a call's output is not a valid input of its own schema, which therefore cannot check it. */
@@ -131,6 +141,7 @@ export interface Notice {
   readonly change: WorkflowChange
   readonly entry?: Entry | undefined
   readonly detail?: string | undefined
+  readonly code?: Code | undefined
 }
 
 /** A journal, and what has changed since it was copied. */
@@ -243,4 +254,11 @@ export function hasEnded(entry: Entry | undefined): entry is Entry {
 /** True if a step has an effect that may have to be undone. */
 export function mayNeedUndo(entry: Entry): boolean {
   return entry.compensatedAtMs === undefined && (entry.mayHaveEffect ?? entry.isInFlight) === true
+}
+
+/** Returns the number of the next attempt of a step, or of its compensation once that has begun. */
+export function attemptOf({ compensating, history, compensationHistory, setback }: Entry): number {
+  const last = (compensating === undefined ? history : compensationHistory)?.at(-1)
+  // Version 0.2 has counted only failures.
+  return 1 + (last?.attempt ?? setback?.failures ?? 0)
 }

@@ -6,10 +6,22 @@
  *   O2. A step fails for good only if the run can act on that. A compensation or a pivot whose outcome is unknown
  *       is retried until `retry.maxDuration`, and then waits for an operator.
  *   O3. A mistake in a step waits for an operator, because a retry could repeat its effect.
+ *   O4. With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's function or its compensation again.
  */
-import { assert } from '../../base/errors/index.ts'
-import { afterError } from '../../execution/work/index.ts'
-import { type Children, type Entry, type Journal, ON_COMPENSATED } from './journal.ts'
+import { workflowValues } from './values.ts'
+import {
+  afterAttempt,
+  appendRecord,
+  type AttemptOrigin,
+  type AttemptRecord,
+  type ErrorClass,
+  LEASE_EXPIRED,
+  parkInterrupted,
+  RetryRequest,
+  toAttemptRecord,
+} from '../../execution/work/index.ts'
+import { assert, type Code } from '../../base/errors/index.ts'
+import { attemptOf, type Children, type Entry, type Journal, ON_COMPENSATED } from './journal.ts'
 import type { Request } from './requests.ts'
 
 /** One attempt of a step or of its compensation. */
@@ -37,11 +49,10 @@ export type StepOutcome =
   | {
       readonly kind: 'error'
       readonly error: unknown
-      /** False if it does not count as an attempt. */
-      readonly isFailure: boolean
+      readonly errorClass: ErrorClass
       readonly mayHaveEffect: boolean
-      /** True if a shutdown has stopped it, so that another worker may repeat it at once. */
-      readonly isHandover?: boolean
+      /** False if the application's function was not called. */
+      readonly hasStarted: boolean
     }
   | { readonly kind: 'aborted'; readonly code: string }
   | { readonly kind: 'mistake'; readonly message: string }
@@ -61,6 +72,8 @@ export interface EndedAction extends Action {
   readonly atMs: number
   /** A random number in [0.5, 1). */
   readonly jitter: number
+  /** Describes an unsuccessful attempt in the history. */
+  readonly origin?: AttemptOrigin | undefined
 }
 
 /** Records an attempt. */
@@ -82,7 +95,12 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
     case 'aborted':
       return recordAbort(journal, entry, ended, outcome.code)
     case 'mistake':
-      return halt(journal, entry, ended.atMs, outcome.message)
+      return halt(
+        journal,
+        withError(entry, ended, workflowValues.invalidValue(outcome.message)),
+        ended.atMs,
+        outcome.message,
+      )
     case 'waiting':
       return void journal.set(entry, { setback: undefined })
     case 'child-failed': {
@@ -93,26 +111,72 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
   }
 }
 
-/** The worker that has left an attempt in flight may still be alive and send it later, so its outcome is unknown. */
-export function recordInterruptions(journal: Journal): void {
-  for (const entry of journal.entries.filter(({ isInFlight }) => isInFlight)) {
-    const { compensating, sentAtMs } = entry
+/**
+ * Ends the attempts that an earlier worker has left in flight. That worker may still be alive and send them later,
+ * so their outcomes are unknown. `lastClaim` is the record with which the queue has ended that worker's claim.
+ */
+export function recordInterruptions(
+  journal: Journal,
+  nowMs: number,
+  lastClaim: AttemptRecord | null,
+): void {
+  const {
+    startedAtMs = 0,
+    code = 'HF_LEASE_EXPIRED',
+    message = LEASE_EXPIRED,
+    worker,
+    release,
+  } = lastClaim ?? {}
+  for (const before of journal.entries.filter(({ isInFlight }) => isInFlight)) {
+    const { compensating, sentAtMs } = before
     const effect =
       compensating?.input === undefined
-        ? sentAtMs !== undefined && entry.wasRefused !== true && { mayHaveEffect: true }
+        ? sentAtMs !== undefined && before.wasRefused !== true && { mayHaveEffect: true }
         : { compensating: { ...compensating, mayHaveEffect: true } }
-    journal.set(entry, { isInFlight: undefined, ...effect })
+    const record = {
+      attempt: attemptOf(before),
+      startedAtMs: Math.max(startedAtMs, before.startedAtMs),
+      code,
+      message,
+      worker,
+      release,
+    }
+    const entry = journal.set(withRecord(before, record), { isInFlight: undefined, ...effect })
+    if (entry.startsOnlyOnce === true)
+      halt(journal, entry, nowMs, parkInterrupted(code).error, 'HF_OUTCOME_UNKNOWN')
   }
 }
 
+function withRecord(entry: Entry, record: AttemptRecord): Entry {
+  const field = entry.compensating === undefined ? 'history' : 'compensationHistory'
+  return { ...entry, [field]: appendRecord(entry[field], record) }
+}
+
+/** Adds the attempt that has just ended with an error to the history. */
+function withError(
+  entry: Entry,
+  { atMs, durationMs, origin = {} }: EndedAction,
+  error: unknown,
+): Entry {
+  const times = { attempt: attemptOf(entry), startedAtMs: atMs - durationMs, durationMs }
+  return withRecord(entry, toAttemptRecord(error, times, origin))
+}
+
 /** Stops a step until an operator continues it, unless it has a `failure` on which the run can act. */
-export function halt(journal: Journal, entry: Entry, nowMs: number, error: string): void {
+export function halt(
+  journal: Journal,
+  entry: Entry,
+  nowMs: number,
+  error: string,
+  code?: Code,
+): void {
   const { failures = 0, sinceMs = nowMs, retriedMs = 0 } = entry.setback ?? {}
-  const setback = { error, failures: failures + 1, sinceMs, retriedMs }
+  const setback = { error, code, failures: failures + 1, sinceMs, retriedMs }
   journal.notices.push({
     change: 'step-failed',
     entry: journal.set(entry, { setback }),
     detail: error,
+    code,
   })
 }
 
@@ -177,36 +241,48 @@ function recordRefusal(
 function recordError(
   journal: Journal,
   before: Entry,
-  { request, isCompensation, atMs, durationMs, jitter }: EndedAction,
-  { error: cause, isFailure, mayHaveEffect, isHandover }: Extract<StepOutcome, { kind: 'error' }>,
+  ended: EndedAction,
+  { error: cause, errorClass, mayHaveEffect, hasStarted }: Extract<StepOutcome, { kind: 'error' }>,
 ): void {
+  const { request, isCompensation, atMs, durationMs, jitter } = ended
   const effect = isCompensation
     ? { compensating: { ...before.compensating, mayHaveEffect } }
     : { mayHaveEffect }
-  const entry: Entry = { ...before, ...(mayHaveEffect && effect) }
-  if (journal.header.pivot === 'sent' && entry.mayHaveEffect !== true)
-    journal.setHeader({ pivot: undefined })
-  if (isHandover === true) return void journal.set(entry)
-  const { failures = 0, sinceMs = atMs, retriedMs = 0 } = entry.setback ?? {}
-  const next = afterError(
-    {
-      retry: { ...request.retry, maxAttempts: Infinity },
-      failures,
-      retryingMs: atMs - sinceMs,
-      retriedMs: entry.setback === undefined ? 0 : retriedMs + durationMs,
-      jitter,
-    },
-    cause,
-    isFailure,
+  const entry: Entry = {
+    ...(hasStarted ? withError(before, ended, cause) : before),
+    ...(mayHaveEffect && effect),
+  }
+  // The run can be compensated again once its pivot is known not to have happened. `fail` says so, as a refusal does.
+  if (
+    journal.header.pivot === 'sent' &&
+    (entry.mayHaveEffect !== true || errorClass === 'permanent')
   )
-  const { error = '', due: { inMs = 0 } = {} } = next
+    journal.setHeader({ pivot: undefined })
+  const { failures = 0, sinceMs = atMs, retriedMs = 0 } = entry.setback ?? {}
+  const state = {
+    // Some steps are retried beyond `maxAttempts` (O2), so that limit is applied below.
+    retry: { ...request.retry, maxAttempts: Infinity },
+    failures,
+    retryingMs: atMs - sinceMs,
+    retriedMs: entry.setback === undefined ? 0 : retriedMs + durationMs,
+    jitter,
+    hasUsedOnlyStart: hasStarted && entry.startsOnlyOnce === true,
+  }
+  const next = afterAttempt(state, cause, errorClass)
+  const { status, code, isFailure = false } = next
+  const error = next.error || 'It has asked for a later attempt'
+  if (status === 'ready') return void journal.set(entry)
+  if (status === 'parked') return halt(journal, entry, atMs, error, code)
+  const inMs = cause instanceof RetryRequest ? cause.delayMs(atMs) : (next.due?.inMs ?? 0)
   const count = failures + Number(isFailure)
   const isForward = entry.compensating === undefined && entry.name !== ON_COMPENSATED
-  const isExhausted = next.status === 'failed' || (isForward && count >= request.retry.maxAttempts)
-  // Only the application knows whether its own function may run more often than it has allowed.
-  const mayRetry = next.status !== 'failed' && !(isExhausted && entry.kind === 'step')
+  const isLimited = isForward || entry.startsOnlyOnce === true
+  const isExhausted = status === 'failed' || (isLimited && count >= request.retry.maxAttempts)
+  // A call or a transaction is always safe to repeat. The function of a step may not be, so it keeps to its limit.
+  const mayRetry = status !== 'failed' && !(isExhausted && entry.kind === 'step')
   const setback = {
     error,
+    code,
     failures: count,
     sinceMs,
     retriedMs: next.retriedMs === undefined ? retriedMs : next.retriedMs + inMs,
@@ -217,7 +293,7 @@ function recordError(
   const isFinal = isExhausted && isForward && journal.header.pivot !== 'sent'
   const changed = journal.set(entry, { setback, ...(isFinal && { failure, endedAtMs: atMs }) })
   const change = isFailure || isExhausted ? 'step-failed' : 'step-delayed'
-  journal.notices.push({ change, entry: changed, detail: error })
+  journal.notices.push({ change, entry: changed, detail: error, code })
 }
 
 function recordAbort(journal: Journal, entry: Entry, { atMs }: EndedAction, code: string): void {

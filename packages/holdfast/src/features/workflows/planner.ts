@@ -19,7 +19,8 @@
  *   P8. An event that a wait cannot read blocks neither later events nor the timeout of the wait.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { assert } from '../../base/errors/index.ts'
+import { TRANSACTION_MS } from '../jobs/index.ts'
+import { assert, type Code } from '../../base/errors/index.ts'
 import { toDueTime } from '../../base/time/index.ts'
 import { devHooks } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
@@ -42,7 +43,7 @@ import {
   type ReplaySource,
   type StoredEvent,
 } from './replay.ts'
-import { type CallRequest, type Request, type TimerRequest, TRANSACTION_MS } from './requests.ts'
+import type { CallRequest, Request, TimerRequest } from './requests.ts'
 import {
   decodeResult,
   describeProblem,
@@ -103,7 +104,12 @@ export type Next =
   /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
   /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
-  | { readonly kind: 'park'; readonly reason: string; readonly needsOperator: boolean }
+  | {
+      readonly kind: 'park'
+      readonly reason: string
+      readonly code?: Code | undefined
+      readonly needsOperator: boolean
+    }
   | { readonly kind: 'finish'; readonly result: string }
   | { readonly kind: 'again'; readonly input: EncodedInput; readonly wakeAtMs: number }
 
@@ -267,7 +273,7 @@ class Planner {
     if (halted === undefined) return undefined
     const subject = `${halted.compensating ? 'The compensation of step' : 'Step'} '${halted.name}'`
     const reason = `${subject} needs an operator: ${halted.setback.error}`
-    return { kind: 'park', reason, needsOperator: true }
+    return { kind: 'park', reason, code: halted.setback.code, needsOperator: true }
   }
 
   /**
@@ -626,7 +632,11 @@ class Planner {
       journal.setHeader({ outputEpoch: outputEpoch + 1 })
     }
     if (request.isPivot === true && pivot === undefined) journal.setHeader({ pivot: 'sent' })
-    this.#actions.push({ ...action, entry: journal.set(entry, { isInFlight: true }) })
+    const startsOnlyOnce = (request.kind === 'step' && request.retry.maxAttempts === 1) || undefined
+    this.#actions.push({
+      ...action,
+      entry: journal.set(entry, { isInFlight: true, startsOnlyOnce }),
+    })
   }
 
   /** Returns a new entry, without adding it to the journal. @throws HF_WORKFLOW_INVALID if the journal is full. */
@@ -727,7 +737,7 @@ class Planner {
       kind: 'transaction',
       work,
       retry: job.retry,
-      timeoutMs: TRANSACTION_MS,
+      timeoutMs: TRANSACTION_MS.default,
     } as const
     if (this.#mayAttempt(request, known))
       this.#add({ request, entry: known ?? this.#create(request), isCompensation: false })

@@ -62,7 +62,7 @@ export class RunReporter {
   async inStep<T extends StepOutcome | undefined>(
     { entry, isCompensation }: Action,
     work: (scope: WorkflowScope) => Promise<T>,
-  ): Promise<T> {
+  ): Promise<{ readonly outcome: T; readonly traceId: string }> {
     const { world, tracer } = this.#options.serviceContext
     const { name: step, kind, children } = entry
     if (children === undefined || isCompensation)
@@ -100,14 +100,14 @@ export class RunReporter {
       workflowAttempt,
     }
     const outcome = await runInContext(context, () => work(workflowScope))
-    if (outcome?.kind === 'error' && outcome.isFailure && kind !== 'call')
+    if (outcome?.kind === 'error' && outcome.errorClass === 'failed' && kind !== 'call')
       runInContext(context, () => this.reportError(step, outcome.error))
     if (outcome?.kind === 'mistake')
       this.reportError(step, invalidValue(`Step '${step}': ${outcome.message}`), true)
     const attributes =
       outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
     span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
-    return outcome
+    return { outcome, traceId: context.trace.traceId }
   }
 
   /** Reports what a save has changed. */
@@ -122,10 +122,10 @@ export class RunReporter {
     // otherwise pass, because the mistake may not recur when a worker tries the run again.
     if (replay.problem !== undefined && replay.misfit === undefined)
       this.reportError(undefined, replay.thrown ?? invalidValue(replay.problem), true)
-    this.report({ change: 'stuck', detail: next.reason })
+    this.report({ change: 'stuck', detail: next.reason, code: next.code })
   }
 
-  report({ change, entry, detail }: Notice): void {
+  report({ change, entry, detail, code }: Notice): void {
     const { service, onTelemetry } = this.#options.serviceContext
     const cycle = this.#cycleOf()
     onTelemetry({
@@ -141,6 +141,7 @@ export class RunReporter {
       isPivot: entry?.isPivot,
       cycle: cycle > 0 ? cycle : undefined,
       detail,
+      code,
       traceId: this.#context.trace.traceId,
     })
   }

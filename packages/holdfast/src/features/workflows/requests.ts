@@ -1,6 +1,7 @@
 /**
  * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
  */
+import { TRANSACTION_MS } from '../jobs/index.ts'
 import type { Delay, Duration } from '../../base/time/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
 import {
@@ -79,10 +80,6 @@ export interface Options {
   readonly maxFailures?: number
 }
 
-/** The time limit of a transaction that has no `timeout`. */
-export const TRANSACTION_MS = 5_000
-
-const TRANSACTION_MS_MAX = 60_000
 const STEP_MS = 3_600_000
 
 const { invalidValue } = workflowValues
@@ -110,9 +107,9 @@ export class RequestBuilder {
       throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
     if (compensate !== undefined && typeof compensate !== 'function')
       throw invalidValue('`compensate` must be a function')
-    const defaultMs = kind === 'step' ? STEP_MS : TRANSACTION_MS
+    const defaultMs = kind === 'step' ? STEP_MS : TRANSACTION_MS.default
     const timeoutMs = timeout === undefined ? defaultMs : optionMs('options', 'timeout', timeout)
-    if (kind === 'transaction' && timeoutMs > TRANSACTION_MS_MAX)
+    if (kind === 'transaction' && timeoutMs > TRANSACTION_MS.max)
       throw invalidValue('the `timeout` of a transaction is at most 60 seconds')
     const compensation = compensate && 'function'
     return { ...common, kind, work, compensate, compensation, timeoutMs, result }

@@ -12,34 +12,37 @@
  *   U4. Once a step has returned, trouble with the database repeats only the save.
  */
 import { Wakeup } from '../../base/async/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
-import { executeTransaction } from '../../execution/index.ts'
 import {
-  LEASE_MS,
+  describeLostLease,
+  Endings,
+  InterruptedError,
+  isFenced,
   type Lease,
+  leaseMsOf,
+  originOf,
   type Outcome,
   park,
   type Release,
   release,
-  UNCONFIRMED_MS_MAX,
+  toAttemptRecord,
+  unconfirmedMsMax,
+  UNTIL_PROCESS_ENDS,
   type WorkAttempt,
 } from '../../execution/work/index.ts'
 import type { Workflow } from '../../model/index.ts'
-import { isTurnedAway } from '../../rpc/index.ts'
 import type { WorkflowScope } from '../../telemetry/index.ts'
 import {
-  addReceipts,
   type AttemptOptions,
+  commitFenced,
   deriveKey,
-  fence,
-  isFenced,
   recordingCalls,
   WriteRetrier,
 } from '../jobs/index.ts'
 import { isChildMistake, lookAtChildren } from './children.ts'
-import type { Journal } from './journal.ts'
+import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
 import {
   type Action,
   type EndedAction,
@@ -51,9 +54,8 @@ import { OutputWriter } from './output-writer.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
-import { TRANSACTION_MS } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
-import { outcomeOfScope, StepAttempt, type StepEnvironment, type StopReason } from './steps.ts'
+import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
 import { readInbox, readJournal, type Save, toJournal, toSave, toStatements } from './store.ts'
 import { describeProblem, encodeResult } from './values.ts'
 
@@ -71,7 +73,8 @@ const TURN_MS = 1_000
 /** How often a run with a step in flight looks for events and a cancellation. */
 const POLL_MS = 1_000
 
-const CONNECT_TIMEOUT_MS = 30_000
+/** The time limit of a transaction that starts or examines children. */
+const CHILDREN_MS = 30_000
 
 const NO_REQUESTS: Inbox = { wakes: 0, cancelReason: null, events: [] }
 
@@ -103,7 +106,9 @@ export class WorkflowAttempt implements WorkAttempt {
   #replay: Replay | undefined
   #inbox = NO_REQUESTS
   #commits: number
-  #stop: Extract<StopReason, 'handover' | 'lost'> | undefined
+  #stop: 'handover' | 'lost' | undefined
+  /** What `recordInterruptions` has changed, until that has been saved. */
+  #unreported: readonly Notice[] = []
   #hasActed = false
   #hasAbandonedStep = false
   #lastResult: 'advanced' | 'failed' | undefined
@@ -116,13 +121,21 @@ export class WorkflowAttempt implements WorkAttempt {
     const runId = claimed.runId ?? ''
     this.#options = options
     this.#runtime = runtime
-    this.lease = { name, tenant, id, owner, bucket, progress: null }
+    this.lease = {
+      name,
+      tenant,
+      id,
+      owner,
+      bucket,
+      leaseMs: leaseMsOf(serviceContext),
+      progress: null,
+    }
     this.started = this.#start.promise
     this.#commits = claimed.commits
     this.#receivedMs = world.clock.monotonicMs()
     this.#source = { service, workflow, runId, principal: context.principal, input, version }
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
-    this.#retrier = new WriteRetrier(world)
+    this.#retrier = new WriteRetrier(serviceContext, runId)
     const output = new OutputWriter({
       serviceContext,
       workflow,
@@ -130,7 +143,8 @@ export class WorkflowAttempt implements WorkAttempt {
       persist: (write) => this.#retrier.persist(write),
       onSaved: () => runtime.onOutput(id),
     })
-    // The start time distinguishes a run from an earlier one whose ID is no longer retained. A child has its parent's key.
+    // The keys of a run include its start time, so that they differ from those of an earlier run with the same ID.
+    // A child can be started again after a restore, so it uses the key that its parent has given it instead.
     const start = claimed.parent === null ? enqueuedAtMs : claimed.idempotencyKey
     const keyOf = (step: string): string =>
       deriveKey(workflow.name, runId, start, this.#journal.header.cycle, step)
@@ -140,10 +154,7 @@ export class WorkflowAttempt implements WorkAttempt {
   interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
     if (reason === 'handover') this.#retrier.giveUpSoon()
     if (reason !== 'unconfirmed') this.#stop ??= reason === 'handover' ? reason : 'lost'
-    // Work that cannot be stopped may as well finish. The next save decides whether the lease is really lost.
-    for (const step of this.#inFlight.keys())
-      if (reason !== 'unconfirmed' || step.canStop)
-        step.stop(reason === 'handover' ? reason : 'lost')
+    for (const step of this.#inFlight.keys()) step.runner.interrupt(reason)
     this.#wakeup.signal()
   }
 
@@ -153,7 +164,7 @@ export class WorkflowAttempt implements WorkAttempt {
         return await this.#run()
       } catch (error) {
         this.#stop ??= 'lost'
-        for (const step of this.#inFlight.keys()) step.stop(this.#stop)
+        for (const step of this.#inFlight.keys()) step.runner.interrupt(this.#stop)
         await Promise.all(this.#inFlight.values())
         return await this.#giveUp(error)
       } finally {
@@ -166,12 +177,13 @@ export class WorkflowAttempt implements WorkAttempt {
   async #run(): Promise<Outcome> {
     const { serviceContext, claimed, claimedMs } = this.#options
     // After a pause, another worker may already have the run.
-    if (this.#receivedMs - claimedMs >= UNCONFIRMED_MS_MAX) throw new LeaseLost()
+    if (this.#receivedMs - claimedMs >= unconfirmedMsMax(serviceContext)) throw new LeaseLost()
     this.#journal = await this.#retrier.persist(() =>
       readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
     )
     if (claimed.wakes > 0) await this.#refresh()
-    recordInterruptions(this.#journal)
+    recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord)
+    this.#unreported = this.#journal.notices
     let saved = await this.#save()
     const { awaitCommits } = serviceContext.database
     while (saved.next.kind === 'continue') {
@@ -181,7 +193,8 @@ export class WorkflowAttempt implements WorkAttempt {
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
       if (this.#journal.header.failure !== undefined)
         for (const step of this.#inFlight.keys())
-          if (step.action.entry.kind === 'step' && !step.action.isCompensation) step.stop('failed')
+          if (step.action.entry.kind === 'step' && !step.action.isCompensation)
+            step.runner.interrupt('compensating')
       this.#hasActed = true
       this.#start.resolve()
       const transaction = saved.actions.find(isTransactional)
@@ -199,18 +212,30 @@ export class WorkflowAttempt implements WorkAttempt {
 
   /** Releases the run with the journal that is stored, if the lease still exists. */
   async #giveUp(error: unknown): Promise<Outcome> {
+    const { serviceContext, claimed } = this.#options
     const isLost = error instanceof LeaseLost
     if (!isLost) this.#reporter.reportError(undefined, error)
-    const parked = park(
-      { retryingMs: this.#options.claimed.retryingMs ?? 0, jitter: this.#jitter() },
-      error,
+    const parked = park({ retryingMs: claimed.retryingMs ?? 0, jitter: this.#jitter() }, error)
+    let next: Release = isLost ? { status: 'ready' } : { ...parked, status: 'scheduled' }
+    if (this.#hasAbandonedStep) next = UNTIL_PROCESS_ENDS
+    // The next worker copies this record to the steps that are still in flight.
+    const record = toAttemptRecord(
+      isLost ? new InterruptedError('the run', this.#stop ?? 'lost') : error,
+      {
+        attempt: claimed.attempt,
+        startedAtMs: claimed.nowMs,
+        durationMs: this.#nowMs - this.#receivedMs,
+      },
+      originOf(serviceContext, undefined, undefined),
     )
-    let ending: Release = isLost ? { status: 'ready' } : { ...parked, status: 'scheduled' }
-    // An abandoned function ends with its process, which gets as long as after a crash.
-    if (this.#hasAbandonedStep) ending = { status: 'running', due: { inMs: LEASE_MS } }
-    const { database } = this.#options.serviceContext
-    const status = await this.#retrier.persist(() => release(database, 'job', this.lease, ending))
-    if (isLost) this.#reporter.report({ change: 'lease-lost' })
+    const status = await this.#retrier.persist(() =>
+      release(serviceContext.database, 'job', this.lease, { ...next, record }),
+    )
+    if (isLost)
+      this.#reporter.report({
+        change: 'lease-lost',
+        detail: status === undefined ? describeLostLease(serviceContext) : record.message,
+      })
     return { status, isFailure: false }
   }
 
@@ -315,6 +340,8 @@ export class WorkflowAttempt implements WorkAttempt {
         ...this.#inbox,
         events: events.filter(({ number }) => !journal.takenEvents.includes(number)),
       }
+    for (const notice of this.#unreported) this.#reporter.report(notice)
+    this.#unreported = []
     this.#reporter.reportSaved(journal, prepared)
     return prepared
   }
@@ -344,66 +371,62 @@ export class WorkflowAttempt implements WorkAttempt {
     const step = new StepAttempt(action, this.#environment)
     const startedMs = this.#nowMs
     const run = async (): Promise<void> => {
-      const outcome = await this.#reporter.inStep(action, (scope) => step.run(scope))
+      const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
       this.#inFlight.delete(step)
-      this.#hasAbandonedStep ||= step.isAbandoned
-      this.#ended.push(this.#toEnded(action, outcome, startedMs))
+      this.#hasAbandonedStep ||= step.runner.state === 'abandoned'
+      this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))
       this.#wakeup.signal()
     }
-    if (this.#stop !== undefined) step.stop(this.#stop)
+    if (this.#stop !== undefined) step.runner.interrupt(this.#stop)
     this.#inFlight.set(step, run())
   }
 
-  #toEnded(action: Action, outcome: StepOutcome, startedMs: number): EndedAction {
+  #toEnded(action: Action, outcome: StepOutcome, startedMs: number, traceId?: string): EndedAction {
     const isError = outcome.kind === 'error'
-    if (outcome.kind === 'ok' || (isError && outcome.isFailure))
+    if (outcome.kind === 'ok' || (isError && outcome.errorClass === 'failed'))
       this.#lastResult = isError ? 'failed' : 'advanced'
     const times = { atMs: this.#now().earliestMs, durationMs: this.#nowMs - startedMs }
-    return { ...action, ...times, outcome, jitter: isError ? this.#jitter() : 0 }
+    const origin = originOf(
+      this.#options.serviceContext,
+      isError ? outcome.error : undefined,
+      traceId,
+    )
+    return { ...action, ...times, outcome, origin, jitter: isError ? this.#jitter() : 0 }
   }
 
   /** Runs an action in a transaction. Returns the next plan if it has committed. */
   async #transact(action: Action): Promise<Prepared | undefined> {
     const startedMs = this.#nowMs
     let prepared: Prepared | undefined
-    const outcome = await this.#reporter.inStep(action, async (scope) => {
-      const attempt = { hasBegun: false }
+    const { outcome, traceId } = await this.#reporter.inStep(action, async (scope) => {
+      const attempt = { hasStarted: false }
       try {
         prepared = await this.#commit(action, scope, attempt)
         return undefined
       } catch (error) {
-        return this.#afterRollback(action, error, scope, attempt.hasBegun)
+        return this.#afterRollback(action, error, scope, attempt.hasStarted)
       }
     })
     if (prepared !== undefined) return this.#accept(prepared, 1)
-    if (outcome !== undefined) this.#ended.push(this.#toEnded(action, outcome, startedMs))
+    if (outcome !== undefined) this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))
     return undefined
   }
 
   async #commit(
     action: Action,
     scope: WorkflowScope,
-    attempt: { hasBegun: boolean },
+    attempt: { hasStarted: boolean },
   ): Promise<Prepared> {
-    const { serviceContext } = this.#options
-    const lease = { ...this.lease, commits: this.#commits }
-    const timeoutMs = timeoutMsOf(action)
-    const hasSnapshot =
-      (serviceContext.service.db.isolation ?? 'read committed') !== 'read committed'
-    // The heartbeat skips a locked row, and a rollback renews nothing.
-    if (hasSnapshot)
-      await serviceContext.database.queryAll([fence(lease, ['extend', timeoutMs, null])])
-    const work: Parameters<typeof executeTransaction<Prepared>>[2] = async (tx, context) => {
-      attempt.hasBegun = true
-      // Above read committed, an event or a renewal during the transaction would be a serialization failure.
-      if (hasSnapshot) await tx.queryAll([fence(lease, ['lock'])])
+    const work = async (tx: Transaction, context: { readonly tx: unknown }): Promise<Prepared> => {
+      attempt.hasStarted = true
       delete scope.abortCode
-      // After a conflict at the commit, the function has gone on, and may have changed the variables that the step reads.
+      // After a conflict at the commit, this runs again. The workflow's function has then already continued past the
+      // step, and may have changed the variables that the step reads, so it is replayed.
       this.#replay ??= await Replay.of(this.#source, this.#journal)
-      const request = this.#replay.requests.get(action.request.name) ?? action.request
+      const current = this.#replay.requests.get(action.request.name) ?? action.request
       let outcome: StepOutcome
       try {
-        outcome = await this.#execute({ ...action, request }, tx, context)
+        outcome = await this.#execute({ ...action, request: current }, tx, context)
       } finally {
         // The step may abort the run only if none of its statements fails.
         if (scope.abortCode !== undefined) await tx.sendDeferred()
@@ -411,12 +434,19 @@ export class WorkflowAttempt implements WorkAttempt {
       if (outcomeOfScope(scope) !== undefined) throw new Rollback()
       const next = await this.#prepare(this.#toEnded(action, outcome, this.#nowMs))
       if (next.isOverdue) throw new Rollback()
-      for (const statement of toStatements(next.save)) tx.beforeCommit(statement)
       return next
     }
-    return executeTransaction(serviceContext, timeoutMs, work, {
-      connectTimeoutMs: CONNECT_TIMEOUT_MS,
-      storeReceipts: (receipts) => addReceipts(this.lease, receipts),
+    const { request } = action
+    const hasOption = 'timeoutMs' in request && request.name !== ON_COMPENSATED
+    return commitFenced(this.#options.serviceContext, {
+      lease: { ...this.lease, commits: this.#commits },
+      timeoutMs: 'timeoutMs' in request ? request.timeoutMs : CHILDREN_MS,
+      subject: `step '${request.name}'`,
+      advice: hasOption
+        ? "Raise it to at most 60 seconds in the step's options"
+        : 'Move the slow work to a job',
+      work,
+      save: ({ save }) => toStatements(save),
     })
   }
 
@@ -445,9 +475,13 @@ export class WorkflowAttempt implements WorkAttempt {
       })
     }
     assert('work' in request, 'the planner ends timers itself')
+    const endings = new Endings()
     // The functions were declared for this workflow's contract and database.
-    if (isCompensation) await request.compensate?.({ ...context, output } as never)
-    const value = isCompensation ? undefined : await request.work(context as never)
+    const own = { ...context, ...endings.context, ...(isCompensation && { output }) } as never
+    const returned = endings.accept(
+      await (isCompensation ? request.compensate?.(own) : request.work(own)),
+    )
+    const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()
     try {
       return { kind: 'ok', output: encodeResult(value, 'its result') }
@@ -468,7 +502,7 @@ export class WorkflowAttempt implements WorkAttempt {
     action: Action,
     thrown: unknown,
     scope: WorkflowScope,
-    hasBegun: boolean,
+    hasStarted: boolean,
   ): Promise<StepOutcome | undefined> {
     const cause = findDatabaseError(thrown)
     if (isFenced(thrown)) {
@@ -481,20 +515,6 @@ export class WorkflowAttempt implements WorkAttempt {
     const own = cause === undefined ? outcomeOfScope(scope) : undefined
     if (own !== undefined || thrown instanceof Rollback) return own
     if ('items' in action.request && isChildMistake(thrown)) return this.#parkFor(action, thrown)
-    const isUnknown = isHoldfastError(thrown, 'HF_DB_COMMIT_UNKNOWN')
-    // COMMIT carries the deferred statements, so a timeout during it is the step's too.
-    const isTimeout =
-      hasBegun &&
-      isHoldfastError(isUnknown ? findDatabaseError(thrown.cause) : cause, 'HF_DB_TIMEOUT')
-    const detail = `step '${action.request.name}' did not finish within its \`timeout\` of ${timeoutMsOf(action)} ms`
-    const error = isTimeout
-      ? new HoldfastError('HF_WORKFLOW_STEP_TIMEOUT', { detail })
-      : (cause ?? thrown)
-    const isFailure = isTimeout || (hasBegun && !isUnknown && !isTurnedAway(error))
-    return { kind: 'error', error, isFailure, mayHaveEffect: false }
+    return toErrorOutcome(thrown, { mayHaveEffect: false, hasStarted })
   }
-}
-
-function timeoutMsOf({ request }: Action): number {
-  return 'timeoutMs' in request ? request.timeoutMs : 6 * TRANSACTION_MS
 }

@@ -6,22 +6,21 @@
  *   A2. A key depends on no position and on no ID that a restore can change.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { attemptOf } from './journal.ts'
+import { classifyError, Endings, FunctionRunner, unwrapError } from '../../execution/work/index.ts'
+import { type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Schema } from '../../model/index.ts'
 import { toSchemaInput, validate } from '../../model/serialization/index.ts'
-import { unwrapOverride } from '../../policy/index.ts'
 import {
   type CallFactory,
   createPrepareContext,
   HeldCalls,
-  isTurnedAway,
   withInternalOptions,
 } from '../../rpc/index.ts'
 import type { WorkflowScope } from '../../telemetry/index.ts'
-import { deriveKey, HANDOVER_MS, isFenced, ObservedSignal } from '../jobs/index.ts'
+import { deriveKey } from '../jobs/index.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
 import type { CallRequest, FunctionRequest } from './requests.ts'
@@ -37,47 +36,22 @@ export interface StepEnvironment {
   readonly keyOf: (step: string) => string
 }
 
-/** Why a step has to stop. */
-export type StopReason = 'failed' | 'timeout' | 'handover' | 'lost'
-
-/** How long the function then has to return. A run that has failed compensates only after it, so it waits for the timeout. */
-const STOPS = {
-  failed: { detail: 'belongs to a run that is being compensated', graceMs: undefined },
-  timeout: { detail: 'did not finish within its `timeout`', graceMs: 30_000 },
-  handover: { detail: 'is being handed over to another worker', graceMs: HANDOVER_MS },
-  lost: { detail: 'has lost its lease or its database, or was abandoned', graceMs: 30_000 },
-} as const
-
 const READ_MS = 60_000
 
 /** One attempt. Call `run` once. */
 export class StepAttempt {
   readonly action: Action
-  /** True if the function has ignored its signal, and may still be running. */
-  isAbandoned = false
+  /** A call has the deadline of its edge and always follows its signal, so it uses only the runner's signal. */
+  readonly runner: FunctionRunner
   readonly #environment: StepEnvironment
-  readonly #timed = new ObservedSignal({ reason: () => this.#stopError() }, undefined)
-  readonly #stops = new Set<StopReason>()
-  readonly #abandoned = Promise.withResolvers<void>()
-  readonly #cancelTimers: (() => void)[] = []
-  #isOver = false
 
   constructor(action: Action, environment: StepEnvironment) {
     this.action = action
+    this.runner = new FunctionRunner(
+      environment.serviceContext.world.timers,
+      `step '${action.entry.name}'`,
+    )
     this.#environment = environment
-  }
-
-  /** True if the function can notice an abort. */
-  get canStop(): boolean {
-    return this.#timed.isObserved
-  }
-
-  stop(reason: StopReason): void {
-    if (this.#isOver || this.#stops.has(reason)) return
-    this.#stops.add(reason)
-    const { graceMs } = STOPS[reason]
-    if (graceMs !== undefined) this.#after(graceMs, this.#abandoned.resolve)
-    this.#timed.onTime()
   }
 
   /** It never rejects. */
@@ -88,10 +62,8 @@ export class StepAttempt {
       // Any other kind is a transaction.
       return await this.#step(request as FunctionRequest, scope)
     } catch (thrown) {
-      return outcomeOfScope(scope) ?? this.#toError(thrown, true)
-    } finally {
-      this.#isOver = true
-      for (const cancel of this.#cancelTimers) cancel()
+      const hasStarted = request.kind === 'call' || this.runner.state !== 'new'
+      return outcomeOfScope(scope) ?? toErrorOutcome(thrown, { mayHaveEffect: true, hasStarted })
     }
   }
 
@@ -116,10 +88,15 @@ export class StepAttempt {
       },
     )
     const outcome: CallOutcome = await calls
-      .bind(this.#timed)
+      .bind(this.runner.abort)
       .outcome(reference, toSchemaInput(operation.input, json()), options)
-    if ('error' in outcome)
-      return this.#toError(outcome.error, isCommand && outcome.kind === 'unknown')
+    if ('error' in outcome) {
+      const error = this.runner.interruptions.size > 0 ? this.runner.createError() : outcome.error
+      return toErrorOutcome(error, {
+        mayHaveEffect: isCommand && outcome.kind === 'unknown',
+        hasStarted: true,
+      })
+    }
     if (outcome.kind === 'ok')
       return isCompensation
         ? { kind: 'ok', output: '', undone: outcome.undone }
@@ -139,63 +116,41 @@ export class StepAttempt {
     const stepKey = keyOf(entry.name)
     const idempotencyKey = isCompensation ? deriveKey(stepKey, 'compensate') : stepKey
     const stream = this.#environment.output.open(entry.name)
+    const endings = new Endings()
     const own = {
+      ...endings.context,
       idempotencyKey,
-      attempt: (entry.setback?.failures ?? 0) + 1,
+      attempt: attemptOf(entry),
       write: stream.write,
       ...(isCompensation && { output, stepKey }),
     }
     const keys = { scope: `workflow:${workflowName}`, id: idempotencyKey }
-    const call = calls.bind(this.#timed, undefined, keys, new HeldCalls())
+    const call = calls.bind(this.runner.abort, undefined, keys, new HeldCalls())
     const deadline = { remainingMs: () => READ_MS }
-    const context = createPrepareContext(own, call, this.#timed, { serviceContext, deadline })
+    const context = createPrepareContext(own, call, this.runner.abort, { serviceContext, deadline })
     const work = (isCompensation && request.compensate) || request.work
-    this.#after(request.timeoutMs, () => this.stop('timeout'))
     let value: unknown
     try {
       // The function was declared for this workflow's contract and database.
-      value = await Promise.race([
-        work(context as never),
-        this.#abandoned.promise.then(() => (this.isAbandoned = true)),
-      ])
+      value = endings.accept(await this.runner.run(() => work(context as never), request.timeoutMs))
       await devHooks.afterStep?.()
     } finally {
-      this.#isOver = true
-      for (const cancel of this.#cancelTimers) cancel()
       await stream.close()
     }
-    // A function that returns after an abort may have stopped early. Its result then serves only its compensation.
-    const mayBeUnfinished = this.canStop && this.#stops.size > 0 && !this.#stops.has('failed')
-    if (this.isAbandoned || mayBeUnfinished) throw this.#stopError()
     const outcome = outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value)
     return outcome.kind === 'ok' ? { ...outcome, chunks: stream.count() } : outcome
   }
+}
 
-  #toError(thrown: unknown, mayHaveEffect: boolean): StepOutcome {
-    const [reason] = this.#stops
-    const error = reason === undefined ? unwrapOverride(thrown) : this.#stopError()
-    const isFailure =
-      reason === undefined
-        ? !isTurnedAway(findDatabaseError(error) ?? error) && !isFenced(error)
-        : reason === 'timeout'
-    return { kind: 'error', error, isFailure, mayHaveEffect, isHandover: reason === 'handover' }
-  }
-
-  #after(ms: number, callback: () => void): void {
-    this.#cancelTimers.push(this.#environment.serviceContext.world.timers.after(ms, callback))
-  }
-
-  #stopError(): HoldfastError {
-    const [reason = 'lost'] = this.#stops
-    const suffix = this.isAbandoned
-      ? ', but its function has ignored `signal` and is still running'
-      : ''
-    const detail = `step '${this.action.entry.name}' ${STOPS[reason].detail}${suffix}`
-    return new HoldfastError(
-      reason === 'timeout' ? 'HF_WORKFLOW_STEP_TIMEOUT' : 'HF_JOB_INTERRUPTED',
-      { detail },
-    )
-  }
+/** Returns the outcome of an action that has thrown. */
+export function toErrorOutcome(
+  thrown: unknown,
+  facts: { readonly mayHaveEffect: boolean; readonly hasStarted: boolean },
+): StepOutcome {
+  // The function has gone on and may have succeeded, so the run must not be compensated as if it had failed.
+  if (isHoldfastError(thrown, 'HF_ENDING_NOT_RETURNED'))
+    return { kind: 'mistake', message: thrown.detail }
+  return { kind: 'error', error: unwrapError(thrown), errorClass: classifyError(thrown), ...facts }
 }
 
 /** The outcome of a call, without the types of its operation. */

@@ -46,6 +46,8 @@ interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
   /** True if a step or a compensation has completed, which resets the count of crashes. */
   readonly has_advanced: boolean
   readonly error: string | undefined
+  /** Stored only for a parked run. */
+  readonly error_code?: string | undefined
   readonly failures: number
   /** When the run's current problem began. */
   readonly since_ms: number | undefined
@@ -70,6 +72,7 @@ const TYPES: Readonly<Record<keyof Row, string>> = {
   priority: 'int',
   has_advanced: 'boolean',
   error: 'text',
+  error_code: 'text',
   failures: 'int',
   since_ms: 'float8',
   result: 'text',
@@ -218,7 +221,13 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
       since_ms: parked.sinceMs,
       wake_ms: next.needsOperator ? undefined : parked.untilMs,
     }
-    return { ...columns, ...times, next_status: 'parked', error: next.reason } as const
+    return {
+      ...columns,
+      ...times,
+      next_status: 'parked',
+      error: next.reason,
+      error_code: next.code,
+    } as const
   }
   const statuses = {
     continue: 'running',
@@ -253,7 +262,7 @@ function columnsByStatus(
   return {
     running: { crashes },
     ready: { ...released, status: `'ready'`, wake_at: 'clock_timestamp()' },
-    parked: waiting('parked'),
+    parked: { ...waiting('parked'), error_code: given('error_code') },
     scheduled: {
       ...waiting('scheduled'),
       crashes: '0',

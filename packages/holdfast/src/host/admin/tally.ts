@@ -57,7 +57,7 @@ export function countEvent(
   } else if (event.type === 'event.delivered') {
     const tally = count(eventSeries(event.edge, event.event), event.lagMs, undefined)
     if (event.attempts > 1) add(tally, 'retries', event.attempts - 1)
-  } else if (event.type === 'event.delivery_failed' && isOverrideText(event.error)) {
+  } else if (event.type === 'event.delivery_failed' && isOverrideText(event.code ?? '')) {
     add(tallyOf(eventSeries(event.edge, event.event), atMs), 'held')
   } else if (event.type === 'event.delivery_failed') {
     const code = /^HF_[A-Z_]{1,60}/.exec(event.error)?.[0] ?? 'HF_EVENT_UNDELIVERED'

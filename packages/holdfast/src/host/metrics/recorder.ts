@@ -112,7 +112,7 @@ function recordDelivery(
 ): void {
   const route = series.deliveries.get(routeKey(event.edge, event.event))
   if (event.type === 'event.delivery_failed') {
-    const retried = isOverrideText(event.error) ? 'held' : 'failed'
+    const retried = isOverrideText(event.code ?? '') ? 'held' : 'failed'
     route?.outcomes.get(event.retryInMs === undefined ? 'dead-lettered' : retried)?.(1)
     return
   }

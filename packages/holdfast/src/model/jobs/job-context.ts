@@ -1,16 +1,17 @@
 /**
  * What the function of a job receives and returns.
  */
-import type { Delay, Duration } from '../../base/time/index.ts'
+import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
+import type { Duration } from '../../base/time/index.ts'
 import type { Contract } from '../contract.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { PrincipalContext } from '../principal.ts'
 import type { JobProgress } from './job-client.ts'
 
-/** The result of `complete`, `fail` or `retryAfter`. It has an effect only if the function returns it. */
-export interface JobEnding {
-  readonly '~ending': 'complete' | 'fail' | 'retry'
-}
+/** What the function of a job can return. Without a `result` schema, any other value is discarded. */
+export type JobReturn<Result> = [Result] extends [void]
+  ? unknown
+  : Result | AttemptEnding | PromiseLike<Result | AttemptEnding>
 
 /** The options of one transaction of a job. */
 export interface JobTransactionOptions {
@@ -30,7 +31,7 @@ export interface CheckpointSaver<Checkpoint> {
 
 /** The context of a job's function. It holds no transaction. */
 export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
-  extends BasePrepareContext<Tx>, PrincipalContext<C>, CheckpointSaver<Checkpoint> {
+  extends BasePrepareContext<Tx>, PrincipalContext<C>, CheckpointSaver<Checkpoint>, EndingContext {
   readonly id: string
   /** The input, as parsed by the job's schema, or as plain data if it has none. */
   readonly input: Input
@@ -38,9 +39,10 @@ export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
   readonly slot: Date | undefined
   /** What an earlier attempt has saved last, if anything. */
   readonly checkpoint: Checkpoint | undefined
-  /** Return this to fail the job without further attempts. */
-  readonly fail: (reason: string) => JobEnding
-  /** Starts at 1, and increases after each failure. A crash, a shutdown or `retryAfter` is not one. */
+  /**
+   * Counts the starts of this function from 1, including those that a crash or a deploy has interrupted.
+   * Above 1, an earlier start may have had its effect. It can exceed `retry.maxAttempts`, which counts only failures.
+   */
   readonly attempt: number
   /** A UUID that is the same in every attempt. Pass it to an SDK, with a suffix for each of several calls. */
   readonly idempotencyKey: string
@@ -52,7 +54,7 @@ export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
    * Commits a short transaction, unless the job has been canceled or another attempt has started.
    * A later attempt runs it again, unless a checkpoint tells it not to.
    *
-   * @throws HF_JOB_INTERRUPTED (effect none) if this attempt is over; HF_DB_*
+   * @throws HF_JOB_INTERRUPTED (effect none) if this attempt is over; HF_ATTEMPT_TIMEOUT; HF_DB_*
    */
   readonly transaction: <T>(
     work: (context: TransactionContext<C, Tx> & CheckpointSaver<Checkpoint>) => T | PromiseLike<T>,
@@ -60,9 +62,7 @@ export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
   ) => Promise<T>
   /** Return this to commit the writes, the events and the result of `work` together, exactly once. */
   readonly complete: (
-    work: (context: TransactionContext<C, Tx>) => Result | PromiseLike<Result>,
+    work: (context: TransactionContext<C, Tx>) => JobReturn<Result>,
     options?: JobTransactionOptions,
-  ) => JobEnding
-  /** Return this to run again after a duration or at a time, as a `Retry-After` header asks. */
-  readonly retryAfter: (delay: Delay) => JobEnding
+  ) => AttemptEnding
 }

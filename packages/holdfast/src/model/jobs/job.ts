@@ -24,7 +24,7 @@ import { findCallerLocation } from '../source-location.ts'
 import type { InferredFrom, StoredOutput } from '../stored.ts'
 import { type Unchecked, unchecked } from '../unchecked.ts'
 import type { JobReference } from './job-client.ts'
-import type { JobContext, JobEnding } from './job-context.ts'
+import type { JobContext, JobReturn } from './job-context.ts'
 
 /** The schemas, the function and the limits of a job. */
 export interface JobOptions<
@@ -49,7 +49,7 @@ export interface JobOptions<
   /** Runs at least once. If it throws, it is retried. */
   readonly run: (
     context: JobContext<C, Tx, StoredOutput<I>, InputOf<R>, StoredOutput<P>>,
-  ) => Promise<InputOf<R> | JobEnding> | InputOf<R> | JobEnding
+  ) => JobReturn<InputOf<R>>
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
   /**

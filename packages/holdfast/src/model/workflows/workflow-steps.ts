@@ -1,6 +1,7 @@
 /**
  * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
  */
+import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
 import type { Delay, Duration } from '../../base/time/index.ts'
 import type { CallerInput, CallerOutput, Contract } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
@@ -24,10 +25,13 @@ export interface PivotIsNeverCompensated {
 
 /** What the function of a `step` receives. It holds no transaction. */
 export interface StepContext<C extends Contract, Tx, Chunk = never>
-  extends BasePrepareContext<Tx>, PrincipalContext<C> {
+  extends BasePrepareContext<Tx>, PrincipalContext<C>, EndingContext {
   /** A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to an SDK. */
   readonly idempotencyKey: string
-  /** Starts at 1, and increases after each failure. A crash or a shutdown is not one. */
+  /**
+   * Counts the starts of this function from 1, including those that a crash or a deploy has interrupted.
+   * Above 1, an earlier start may have had its effect. It can exceed `retry.maxAttempts`, which counts only failures.
+   */
   readonly attempt: number
   /** Aborts after a cancellation, a timeout, a shutdown or the loss of the lease. Stop soon when it does. */
   readonly signal: AbortSignal
@@ -149,12 +153,14 @@ export interface WorkflowSteps<
   /** The user who started the run, as they were at that time, or `undefined` if no user did. */
   readonly principal: PrincipalOf<C> | undefined
   /**
-   * Runs any code, at least once. If it throws, it is retried. Its `compensate` runs if it has ever started, so
-   * `output` can be missing. `stepKey` is the `idempotencyKey` that the step had.
+   * Runs any code at least once, or with `retry: { maxAttempts: 1 }` at most once. Its `compensate` runs if it has
+   * ever started, so `output` can be missing. `stepKey` is the `idempotencyKey` that the step had.
    */
   step<T>(
     name: string,
-    work: (context: StepContext<C, Tx, Chunk>) => T | PromiseLike<T>,
+    work: (
+      context: StepContext<C, Tx, Chunk>,
+    ) => T | AttemptEnding | PromiseLike<T | AttemptEnding>,
     options?: StepOptions<
       StepContext<C, Tx, Chunk> & {
         readonly output: Stored<NoInfer<T>> | undefined
@@ -166,9 +172,11 @@ export interface WorkflowSteps<
   /** Runs one transaction on the service's database, which commits exactly once. If it throws, it is retried. */
   transaction<T>(
     name: string,
-    work: (context: TransactionContext<C, Tx>) => T | PromiseLike<T>,
+    work: (
+      context: TransactionContext<C, Tx> & EndingContext,
+    ) => T | AttemptEnding | PromiseLike<T | AttemptEnding>,
     options?: StepOptions<
-      TransactionContext<C, Tx> & { readonly output: Stored<NoInfer<T>> },
+      TransactionContext<C, Tx> & EndingContext & { readonly output: Stored<NoInfer<T>> },
       Stored<NoInfer<T>>
     >,
   ): Promise<Stored<T>>

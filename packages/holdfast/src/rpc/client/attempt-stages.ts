@@ -8,7 +8,8 @@
  *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
  *       against the upstream.
  */
-import { assert, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { NO_ENDPOINT } from '../../execution/work/index.ts'
+import { assert, isHoldfastError } from '../../base/errors/index.ts'
 import { type Bulkhead, type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
 import {
   type EdgeRuntime,
@@ -172,13 +173,6 @@ async function waitForSlot(
     cancel()
     call.abort?.removeEventListener('abort', abortListener)
   }
-}
-
-const NO_ENDPOINT = Object.freeze({ hasEndpoint: false })
-
-/** Returns true if a call failed because this process knew no address to send it to. */
-export function hasNoEndpoint({ data }: HoldfastError): boolean {
-  return data === NO_ENDPOINT
 }
 
 /** Selects the endpoint for an attempt and records the result against that endpoint. */

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { HoldfastError } from 'holdfast/internal'
 import { isEnvironmental } from './cause.ts'
 
-for (const code of ['HF_JOB_INTERRUPTED', 'HF_WORKFLOW_STEP_TIMEOUT'] as const)
+for (const code of ['HF_JOB_INTERRUPTED', 'HF_ATTEMPT_TIMEOUT'] as const)
   test(`${code} is a bug only if no fault can have slowed the work down`, () => {
     const chain = [new HoldfastError(code, { detail: 'too slow' })]
 

@@ -19,7 +19,7 @@ const WRONG_REQUEST: ReadonlySet<Code> = new Set([
   'HF_BODY_TOO_LARGE',
 ])
 
-const INTERRUPTED: ReadonlySet<Code> = new Set(['HF_JOB_INTERRUPTED', 'HF_WORKFLOW_STEP_TIMEOUT'])
+const INTERRUPTED: ReadonlySet<Code> = new Set(['HF_JOB_INTERRUPTED', 'HF_ATTEMPT_TIMEOUT'])
 
 /** The faults that can make a client receive a response that the service did not send. */
 const ALTERS_RESPONSE: readonly FaultKind[] = ['response-corruption', 'dns-misroute']

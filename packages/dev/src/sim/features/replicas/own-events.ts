@@ -64,7 +64,7 @@ export class OwnEvents {
   watchSubscriptions(service: Service): Service {
     if (service.subscriptions.length === 0) return service
     const watch = (subscription: Service['subscriptions'][number]): typeof subscription => {
-      const run = (context: never): Promise<void> | void => {
+      const run: typeof subscription.handler.run = (context) => {
         this.#onHandled(service.name, context)
         return subscription.handler.run(context)
       }

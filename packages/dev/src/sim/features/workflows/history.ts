@@ -33,12 +33,14 @@ const HOPELESS = /\bHF_(?:IDEMPOTENCY_KEY_(?:MISMATCH|INVALID)|CALL_UNDECLARED)\
 
 /** Returns a problem if an event shows that its run cannot continue. During a deploy, the other release may continue it. */
 export function checkProgress(
-  { change, step, detail = '' }: WorkflowEvent,
+  { change, step, code, detail = '' }: WorkflowEvent,
   isDeploying: boolean,
 ): WorkflowProblem | undefined {
   const check = 'ends completed or compensated'
   if (change === 'step-failed' && HOPELESS.test(detail))
     return { check, detail: `is stuck. Step '${step}' fails on every attempt: ${detail}` }
+  // A step with one attempt has asked to wait for an operator if a fault interrupts it.
+  if (code === 'HF_OUTCOME_UNKNOWN') return undefined
   if (change !== 'stuck' || (isDeploying && !detail.includes('needs an operator'))) return undefined
   const advice = /^Step .* needs an operator: \S+ refused: /.test(detail)
     ? '. Nothing is compensated after the pivot, so catch the error or move the step before the pivot. If the error cannot occur, list the step in `allow.neverRefused`'

@@ -1,0 +1,189 @@
+/**
+ * Runs the function of a job or a step once, with a timeout and a signal.
+ *
+ * JavaScript cannot stop a function, so an interruption aborts its signal and then waits for a grace period.
+ *
+ * Invariants:
+ *   R1. A function is not called once it has been interrupted.
+ *   R2. `run` settles only when the function has, so that the next attempt does not overlap it. A function that
+ *       outlasts the grace period is abandoned.
+ *   R3. A function that can see its signal, and returns after an abort, may have stopped early. Its result is
+ *       therefore discarded. A function that never looks at its signal has finished its work when it returns.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+import { TimedSignal, type Timers } from '../../base/world/index.ts'
+
+/** The time that an attempt has to save its work once it is being handed over to another worker. */
+export const HANDOVER_MS = 2_000
+
+/** Why a function has to stop. */
+export type Interruption =
+  | 'timeout'
+  | 'handover'
+  | 'unconfirmed'
+  | 'lost'
+  | 'canceled'
+  | 'compensating'
+
+interface InterruptionRule {
+  readonly detail: string
+  /** How long the function has to return (R2). Without it, the function has until its timeout. */
+  readonly graceMs?: number
+  /** What happens to a value that the function still returns (R3). */
+  readonly result: 'kept' | 'kept-unless-observed' | 'discarded'
+}
+
+const GRACE_MS = 30_000
+
+const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
+  timeout: {
+    detail: 'did not finish within its `timeout`',
+    graceMs: GRACE_MS,
+    result: 'kept-unless-observed',
+  },
+  handover: {
+    detail: 'is being handed over to another worker',
+    graceMs: HANDOVER_MS,
+    result: 'kept-unless-observed',
+  },
+  unconfirmed: {
+    detail: "could not renew its worker's `lease` in time",
+    graceMs: GRACE_MS,
+    result: 'kept-unless-observed',
+  },
+  lost: {
+    detail: 'has lost its lease or its database, or was canceled',
+    graceMs: GRACE_MS,
+    result: 'discarded',
+  },
+  canceled: { detail: 'was canceled', graceMs: GRACE_MS, result: 'discarded' },
+  // The compensation must not overlap the function, and receives its result.
+  compensating: { detail: 'belongs to a run that is being compensated', result: 'kept' },
+}
+
+/** The error of an interrupted function, which is also the reason of its signal. */
+export class InterruptedError extends HoldfastError {
+  readonly reason: Interruption
+
+  /** `subject` names the work, as in `job 'welcome'`. */
+  constructor(subject: string, reason: Interruption, suffix = '') {
+    const code = reason === 'timeout' ? 'HF_ATTEMPT_TIMEOUT' : 'HF_JOB_INTERRUPTED'
+    super(code, { detail: `${subject} ${RULES[reason].detail}${suffix}` })
+    this.reason = reason
+  }
+}
+
+/** Records whether a function could notice the abort, through `signal` or through a call. */
+class ObservedSignal extends TimedSignal {
+  isObserved = false
+
+  override get signal(): AbortSignal {
+    this.isObserved = true
+    return super.signal
+  }
+
+  override get aborted(): boolean {
+    this.isObserved ||= this.isTimedOut
+    return super.aborted
+  }
+
+  override addEventListener(...listener: Parameters<TimedSignal['addEventListener']>): void {
+    this.isObserved = true
+    super.addEventListener(...listener)
+  }
+}
+
+/** The runner of one call of a function. */
+export class FunctionRunner {
+  readonly #timers: Timers
+  readonly #subject: string
+  readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
+  /** In the order in which they have occurred. The first one decides how the attempt ends. */
+  readonly #interruptions = new Set<Interruption>()
+  readonly #graceEnded = Promise.withResolvers<never>()
+  readonly #cancelTimers: (() => void)[] = []
+  #state: 'new' | 'running' | 'returned' | 'abandoned' = 'new'
+
+  /** `subject` names the work in errors, as in `job 'welcome'`. */
+  constructor(timers: Timers, subject: string) {
+    this.#timers = timers
+    this.#subject = subject
+  }
+
+  /** The source of the function's `signal`. */
+  get abort(): TimedSignal {
+    return this.#abort
+  }
+
+  /** An `abandoned` function may still be running. */
+  get state(): 'new' | 'running' | 'returned' | 'abandoned' {
+    return this.#state
+  }
+
+  get interruptions(): ReadonlySet<Interruption> {
+    return this.#interruptions
+  }
+
+  /** Aborts the function's signal, and starts the grace period. It does nothing once `run` has settled. */
+  interrupt(reason: Interruption): void {
+    const isOver = this.#state === 'returned' || this.#state === 'abandoned'
+    if (isOver || this.#interruptions.has(reason)) return
+    // Work that cannot be stopped may as well finish. The fence then decides whether the lease is really lost.
+    if (reason === 'unconfirmed' && !this.#abort.isObserved) return
+    this.#interruptions.add(reason)
+    const { graceMs } = RULES[reason]
+    if (graceMs !== undefined && this.#state === 'running')
+      this.#after(graceMs, () => this.#abandon())
+    if (!this.#abort.isTimedOut) this.#abort.onTime()
+  }
+
+  /**
+   * Calls the function, and returns its result.
+   *
+   * @throws the error of the function, or an `InterruptedError`.
+   */
+  async run<T>(work: () => T | PromiseLike<T>, timeoutMs: number): Promise<T> {
+    if (this.#interruptions.size > 0) throw this.createError()
+    this.#state = 'running'
+    this.#after(timeoutMs, () => this.interrupt('timeout'))
+    try {
+      const result = await Promise.race([work(), this.#graceEnded.promise])
+      if ([...this.#interruptions].every((reason) => this.#keepsResult(reason))) return result
+    } catch (error) {
+      // After an abort, a library throws an error of its own, which would look like a failure.
+      if (this.#interruptions.size === 0) throw error
+    } finally {
+      if (this.#state === 'running') this.#state = 'returned'
+      for (const cancel of this.#cancelTimers) cancel()
+    }
+    throw this.createError()
+  }
+
+  /** Returns the error that says why the function can do nothing more. */
+  createError(): HoldfastError {
+    const [reason] = this.#interruptions
+    if (reason === undefined)
+      return new HoldfastError('HF_JOB_INTERRUPTED', {
+        detail: `${this.#subject} has already returned`,
+      })
+    const suffix =
+      this.#state === 'abandoned'
+        ? ', but its function has ignored `signal` and is still running'
+        : ''
+    return new InterruptedError(this.#subject, reason, suffix)
+  }
+
+  #keepsResult(reason: Interruption): boolean {
+    const { result } = RULES[reason]
+    return result === 'kept' || (result === 'kept-unless-observed' && !this.#abort.isObserved)
+  }
+
+  #abandon(): void {
+    this.#state = 'abandoned'
+    this.#graceEnded.reject(this.createError())
+  }
+
+  #after(ms: number, callback: () => void): void {
+    this.#cancelTimers.push(this.#timers.after(ms, callback))
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Repeats the fenced writes of one attempt while the database is unavailable, so that its function need not run again.
+ */
+import { exponentialBackoffMs } from '../../base/async/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { classifyError, errorCodeOf, HANDOVER_MS } from '../../execution/work/index.ts'
+import { createLogger } from '../../telemetry/index.ts'
+
+const RETRIES = { firstMs: 100, delayMsMax: 5_000, totalMsMax: 3_600_000 }
+
+/** A write that keeps failing is logged at once, and then once in this time. */
+const LOG_INTERVAL_MS = 60_000
+
+/** The retrier of one attempt of a job or a run. */
+export class WriteRetrier {
+  readonly #context: ServiceContext
+  readonly #id: string
+  readonly #gaveUp = Promise.withResolvers<false>()
+  readonly #cancelTimers: (() => void)[] = []
+  #loggedMs = -Infinity
+
+  /** `id` identifies the job or the run in the log. */
+  constructor(context: ServiceContext, id: string) {
+    this.#context = context
+    this.#id = id
+  }
+
+  /**
+   * Repeats a write until the database accepts it, for up to an hour or until the attempt has been handed over.
+   * `mayRepeat` can rule out an error that would otherwise be repeated.
+   */
+  async persist<T>(
+    write: (previousError: unknown) => Promise<T>,
+    mayRepeat: (error: unknown) => boolean = () => true,
+  ): Promise<T> {
+    const { clock, random } = this.#context.world
+    const { firstMs, delayMsMax, totalMsMax } = RETRIES
+    const untilMs = clock.monotonicMs() + totalMsMax
+    for (let round = 0, previous: unknown; ; round += 1) {
+      try {
+        return await write(previous)
+      } catch (error) {
+        const isWaiting = classifyError(error, 'write') === 'waiting'
+        if (!isWaiting || !mayRepeat(error) || clock.monotonicMs() >= untilMs) throw error
+        previous = error
+      }
+      this.#log(previous)
+      const delayMs = ((1 + random.float()) / 2) * exponentialBackoffMs(firstMs, round, delayMsMax)
+      if (!(await this.sleep(delayMs))) throw previous
+    }
+  }
+
+  /** Waits before a repetition. Returns false if the retrier has given up meanwhile. */
+  sleep(ms: number): Promise<boolean> {
+    const delay = new Promise<true>((resolve) => this.#after(ms, () => resolve(true)))
+    return Promise.race([delay, this.#gaveUp.promise])
+  }
+
+  /** Stops repeating after `HANDOVER_MS`. */
+  giveUpSoon(): void {
+    this.#after(HANDOVER_MS, () => this.#gaveUp.resolve(false))
+  }
+
+  close(): void {
+    for (const cancel of this.#cancelTimers) cancel()
+    this.#gaveUp.resolve(false)
+  }
+
+  #log(error: unknown): void {
+    const nowMs = this.#context.world.clock.monotonicMs()
+    if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
+    this.#loggedMs = nowMs
+    const fields = { id: this.#id, code: errorCodeOf(error) }
+    createLogger(this.#context).warn(
+      'the database has not accepted a write, which is being repeated',
+      fields,
+    )
+  }
+
+  #after(ms: number, callback: () => void): void {
+    this.#cancelTimers.push(this.#context.world.timers.after(ms, callback))
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * How the function of a job, a step or a subscription ends its attempt without succeeding or throwing.
+ */
+import type { Delay } from '../base/time/index.ts'
+
+/** The value of `fail`, `retryAfter` or a job's `complete`. The function must return it. */
+export interface AttemptEnding {
+  readonly '~ending': true
+}
+
+/** In a transaction step, an event's handler and the callback of `complete`, both roll the transaction back. */
+export interface EndingContext {
+  /**
+   * Return this to fail without further attempts, as after a provider's status 400. A job becomes `failed`,
+   * a step throws HF_WORKFLOW_STEP_FAILED in its workflow, and an event becomes a dead letter.
+   */
+  readonly fail: (reason: string) => AttemptEnding
+  /**
+   * Return this to run again after a duration or at a time, as a `Retry-After` header asks. It does not count
+   * toward `retry.maxAttempts`, even if that is 1, but toward `retry.maxDuration`.
+   *
+   * @throws RangeError if the delay is invalid.
+   */
+  readonly retryAfter: (delay: Delay) => AttemptEnding
+}

@@ -1,0 +1,190 @@
+/**
+ * The table of situations in `docs/build/work-queue.md`, for every place in which the application's code runs.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { HoldfastError } from 'holdfast'
+import {
+  type AttemptRig,
+  openRigs,
+  type Context,
+  hang,
+  KINDS,
+  type State,
+  untilAborted,
+} from './rig.ts'
+
+const startRig = await openRigs()
+
+function chargeCard(): never {
+  throw new TypeError('declined with token=hunter2')
+}
+
+const turnAway = (): never => {
+  throw new HoldfastError('HF_CIRCUIT_OPEN', { detail: 'the bank is down' })
+}
+
+/** The function does the same in every attempt. The state is read after `seconds`, with a limit of two attempts. */
+interface Situation extends Partial<Pick<State, 'status' | 'failures'>> {
+  readonly run: (context: Context) => unknown
+  readonly seconds: number
+  readonly starts: number
+  /** Matches the code and the message of the first record in the history. */
+  readonly recorded?: RegExp
+  /** The number of errors in the log. */
+  readonly logged: number
+}
+
+const FAILS_TWICE = { status: 'failed', starts: 2, failures: 2, logged: 2 }
+const FAILS_AT_ONCE = { seconds: 2, status: 'failed', starts: 1, failures: 1, logged: 0 }
+
+const SITUATIONS: Readonly<Record<string, Situation>> = {
+  'an undeclared value is a success': {
+    run: () => ({ messageId: 'm-1' }),
+    seconds: 0,
+    status: 'completed',
+    starts: 1,
+    logged: 0,
+  },
+  'an error uses an attempt': {
+    ...FAILS_TWICE,
+    run: chargeCard,
+    seconds: 3,
+    recorded: /^HF_HANDLER_FAILED .*TypeError: declined with token=\[redacted\]/,
+  },
+  'a timeout uses an attempt': {
+    ...FAILS_TWICE,
+    run: untilAborted,
+    seconds: 24,
+    recorded: /`timeout`|enqueue a job for longer work/,
+  },
+  '`fail` ends the retries': {
+    ...FAILS_AT_ONCE,
+    run: ({ fail }) => fail('no such card'),
+    recorded: /^HF_FAIL_REQUESTED .*no such card/,
+  },
+  'a thrown `fail` ends the retries': {
+    ...FAILS_AT_ONCE,
+    run: ({ fail }) => Promise.reject(fail('no such card')),
+    recorded: /^HF_FAIL_REQUESTED/,
+  },
+  '`retryAfter` uses no attempt, and sets the delay': {
+    run: ({ retryAfter }) => retryAfter(3_500),
+    seconds: 10,
+    status: 'scheduled',
+    starts: 3,
+    failures: 0,
+    logged: 0,
+    recorded: /^HF_RETRY_REQUESTED/,
+  },
+}
+
+for (const kind of KINDS)
+  describe(kind, () => {
+    for (const [name, { run, seconds, recorded, logged, ...expected }] of Object.entries(
+      SITUATIONS,
+    ))
+      test(name, async () => {
+        await using rig = await startRig(kind, { run, retry: { maxAttempts: 2 } })
+        await rig.wait(seconds)
+
+        await rig.assertState(expected)
+        assert.equal(rig.errors.length, logged)
+        const { history } = await rig.read()
+        if (recorded === undefined) return assert.deepEqual(history, [])
+        assert.equal(history.length, expected.starts)
+        assert.match(`${history[0]?.code} ${history[0]?.message}`, recorded)
+        assert.ok(!(await rig.lines()).includes('done'), 'the transaction is rolled back')
+      })
+
+    test('work that Holdfast turns away uses no attempt', async () => {
+      await using rig = await startRig(kind, {
+        run: (_, start) => (start < 4 ? turnAway() : undefined),
+        retry: { maxAttempts: 2 },
+      })
+      await rig.wait(10)
+      await rig.assertState({ status: 'completed', starts: 4, failures: 0 })
+    })
+
+    test('a `retryAfter` that is not returned is reported, and nothing runs again', async () => {
+      await using rig = await startRig(kind, {
+        run: ({ retryAfter }) => void retryAfter('1s'),
+      })
+      await rig.wait(3)
+      await rig.assertState({ status: kind.includes('step') ? 'parked' : 'failed', starts: 1 })
+      assert.match(String(rig.errors[0]), /must return/)
+    })
+
+    test('the history keeps the first three attempts and the latest seven, and where they ran', async () => {
+      await using rig = await startRig(kind, {
+        run: chargeCard,
+        retry: { maxAttempts: 12, maxDelay: '500ms' },
+      })
+      await rig.wait(14)
+
+      const { history } = await rig.read()
+      assert.deepEqual(
+        history.map(({ attempt }) => attempt),
+        [1, 2, 3, 6, 7, 8, 9, 10, 11, 12],
+      )
+      for (const { worker, release, stack, traceId, startedAtMs, durationMs } of history) {
+        assert.deepEqual([worker, release, durationMs], ['host-1', 'v1', 0])
+        assert.match(stack ?? '', /chargeCard/)
+        assert.match(traceId ?? '', /^[\da-f]{32}$/)
+        assert.ok(Math.abs(rig.time.wallMs - startedAtMs) < 15_000)
+      }
+      assert.doesNotMatch(JSON.stringify(history), /hunter2/)
+    })
+  })
+
+/** What the function does first, what then happens to its worker, and the code in the history. */
+const INTERRUPTIONS: Readonly<
+  Record<string, readonly [Situation['run'], (rig: AttemptRig) => Promise<void>, string]>
+> = {
+  'a crash': [hang, (rig) => rig.crash(), 'HF_LEASE_EXPIRED'],
+  'a deploy': [untilAborted, (rig) => rig.deploy(), 'HF_JOB_INTERRUPTED'],
+  'a deploy whose signal is ignored': [hang, (rig) => rig.deploy(), 'HF_JOB_INTERRUPTED'],
+  'an open circuit breaker': [turnAway, (rig) => rig.wait(2), 'HF_CIRCUIT_OPEN'],
+}
+
+for (const kind of ['job', 'step'] as const)
+  describe(`an interrupted ${kind}`, () => {
+    for (const [name, [first, interrupt, code]] of Object.entries(INTERRUPTIONS)) {
+      const run = (context: Context, start: number) => (start === 1 ? first(context) : undefined)
+
+      test(`counts its start after ${name}, and uses no retry`, async () => {
+        await using rig = await startRig(kind, { run, retry: { maxAttempts: 2 } })
+        await interrupt(rig)
+
+        await rig.assertState({ status: 'completed', starts: 2, failures: 0 })
+        assert.deepEqual(rig.starts, [1, 2])
+        const { history } = await rig.read()
+        assert.deepEqual(
+          history.map((each) => [each.attempt, each.code, each.worker, each.release]),
+          [[1, code, 'host-1', 'v1']],
+        )
+      })
+
+      test(`with one attempt waits for an operator after ${name}`, async () => {
+        await using rig = await startRig(kind, { run, retry: { maxAttempts: 1 } })
+        await interrupt(rig)
+        await rig.time.advance(600_000, 2)
+
+        await rig.assertState({ status: 'parked', starts: 1 })
+        assert.match((await rig.read()).error ?? '', /HF_OUTCOME_UNKNOWN/)
+        assert.deepEqual(await rig.lines(), [])
+        await rig.retry()
+        await rig.assertState({ status: 'completed', starts: 2 })
+        assert.deepEqual(rig.starts, [1, 2])
+      })
+    }
+
+    test('with one attempt starts again if its own code asks for that', async () => {
+      await using rig = await startRig(kind, {
+        run: ({ retryAfter }, start) => (start === 1 ? retryAfter('1s') : undefined),
+        retry: { maxAttempts: 1 },
+      })
+      await rig.wait(3)
+      await rig.assertState({ status: 'completed', starts: 2 })
+    })
+  })
