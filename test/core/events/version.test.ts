@@ -118,8 +118,11 @@ for (const engine of engines) {
     })
 
     test('W2: a newer version is rejected with a retryable error', async () => {
-      const response = await post(consumer(), { version: 4 })
+      const reported: string[] = []
+      const onTelemetry = ({ type }: { type: string }): void => void reported.push(type)
+      const response = await post({ ...consumer(), onTelemetry }, { version: 4 })
 
+      assert.ok(!reported.includes('error'), 'a deploy logs no error')
       assert.deepEqual(codeOf(response), [503, 'HF_EVENT_VERSION_UNSUPPORTED'])
       assert.deepEqual(await seen(), [])
     })

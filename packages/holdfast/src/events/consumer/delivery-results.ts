@@ -173,7 +173,9 @@ export function createHandlerError(cause: unknown): HoldfastError {
 function report(serviceContext: ServiceContext, thrown: unknown, context: ErrorContext): Failure {
   const error = toWireError(serviceContext, toFailure(thrown))
   const { traceId } = context.trace
-  if (catalog[error.code].status >= 500 && !isOverridden(error))
+  // A newer event is normal during a deploy. It waits at its sender, which logs a warning.
+  const isExpected = isOverridden(error) || error.code === 'HF_EVENT_VERSION_UNSUPPORTED'
+  if (catalog[error.code].status >= 500 && !isExpected)
     runInContext(context, () =>
       reportError(serviceContext, context.operation, thrown, { code: error.code, traceId }),
     )
