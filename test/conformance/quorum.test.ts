@@ -189,7 +189,7 @@ const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
   'the relay': fetchEvents,
   'a worker': (database) =>
     poll(database, 'job', {
-      names: ['booking'],
+      queues: [{ name: 'booking', version: 1 }],
       fromMs: -Infinity,
       worker: 'me',
       running: [],

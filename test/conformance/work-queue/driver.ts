@@ -40,6 +40,8 @@ export type Ending =
 /** The declaration of the items with one name. */
 export interface Work extends QueueOptions {
   readonly timeout?: Duration
+  readonly version?: number
+  readonly upcast?: Readonly<Record<number, (old: unknown) => unknown>>
   /** The label of an item whose input this release cannot read. */
   readonly unreadable?: string
   readonly run: (attempt: Attempt) => Ending | Promise<Ending>

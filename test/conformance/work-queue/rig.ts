@@ -72,7 +72,9 @@ export async function assertCovered(db: Executor, table: string): Promise<void> 
   const { rows } = await db.query(`
     select 'item' as uncovered, account, key from hf.${table} as item where status = 'ready' and not exists (
       select from hf.${table}_key_turn where from_at <= item.wake_at
-        and (name, account, tenant, key, rank) = (item.name, item.account, item.tenant, item.key, ${RANK_SQL}))
+        and split_part(name, '@', 1) = item.name
+        and coalesce(nullif(split_part(name, '@', 2), '')::int, 1) <= item.version
+        and (account, tenant, key, rank) = (item.account, item.tenant, item.key, ${RANK_SQL}))
     union all
     select 'key', account, key from hf.${table}_key_turn as lane where not exists (
       select from hf.${table}_account_turn where from_at <= lane.turn_at and (name, account, rank) = (lane.name, lane.account, lane.rank))`)

@@ -36,7 +36,7 @@ for (const engine of engines) {
       assert.deepEqual([runs, await rig.lines()], [1, ['1 extended']])
     })
 
-    test('an old release that parks a job uses up neither its rate nor its key', async () => {
+    test('an old release that passes over a job uses up neither its rate nor its key', async () => {
       const options = {
         ...defaults,
         rate: { maxPerKey: 1, per: '1h' },
@@ -46,7 +46,8 @@ for (const engine of engines) {
       const newer = job(media, database, { ...options, version: 2, upcast: { 1: (old) => old } })
       await using rig = await JobRig.open(engine, { jobs: [job(media, database, options)] })
       await rig.outside().enqueue(newer, 'old', { uniqueKey: 'k' })
-      await eventually(() => rig.count('parked') > 0)
+      const passed = `select from hf.job_key_turn where name = 'encode@2'`
+      await eventually(async () => (await rig.db.query(passed)).rowCount > 0)
       await rig.stop()
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, false)
       await rig.addInstance({ jobs: [newer] })
@@ -98,7 +99,7 @@ for (const engine of engines) {
         ])
         return (
           await poll(rig.db, 'job', {
-            names: [encode.name],
+            queues: [encode],
             fromMs: -Infinity,
             worker: 'a',
             running: [],

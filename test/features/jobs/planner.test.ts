@@ -16,7 +16,7 @@ import {
 } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { recordOutcomes } from '../../../packages/holdfast/src/execution/work/keys.ts'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
-import { readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
+import { type Page, readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
 import { fence } from '../../../packages/holdfast/src/features/jobs/lease.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
@@ -27,12 +27,22 @@ import { database, defaults, entries, media } from './rig.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })
 const queue = { ...encode, overrideTargets: [] }
-const SWEEP = { names: ['encode'], fromMs: -Infinity, worker: 'me', running: [], mayTakeOver: true }
+const SWEEP = {
+  queues: [{ name: 'encode', version: 1 }],
+  fromMs: -Infinity,
+  worker: 'me',
+  running: [],
+  mayTakeOver: true,
+}
 const LONG = { timeoutMs: 60_000 }
 
 const insert = (status: string, offset: string, account = `''`, key = `''`): string => `
   insert into hf.job (name, tenant, id, status, wake_at, account, key)
   select 'encode', '', gen_random_uuid(), '${status}', now() + interval '${offset}', ${account}, ${key} from generate_series(1, 2000) as n`
+
+const INSERT_NEWER = `
+  insert into hf.job (name, tenant, id, status, wake_at, version)
+  select 'encode', '', gen_random_uuid(), 'ready', clock_timestamp(), 2 from generate_series(1, 1500)`
 
 const READS = `select sum(seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes where relid = t.relid))::int as n
   from pg_stat_user_tables as t where relname like 'job%'`
@@ -63,6 +73,20 @@ for (const isAnalyzed of [false, true]) {
     const readPage = async (fromMs: number) =>
       (await readTurns(db, 'job', [{ name: 'encode', count: 3, busy: [], fromMs }], -100))[0] ??
       assert.fail()
+    const claimTwo = (turns: Page['accounts'], timersFromMs: number) => {
+      const accounts = turns.map((each) => Object.assign(each, { slots: 2, isPaused: false }))
+      return claim(db, {
+        kind: JOB_TABLE,
+        queue,
+        line: 'encode',
+        limits: limitsOf(encode, 1),
+        owner: 'me/1',
+        leaseMs: 15_000,
+        offer: { mayWait: true, slots: 2, accounts },
+        local: [],
+        timersFromMs,
+      })
+    }
     const runTwoJobs = async (): Promise<void> => {
       const { timersFromMs } = await poll(db, 'job', SWEEP)
       const { fromMs } = await readPage(0)
@@ -70,22 +94,7 @@ for (const isAnalyzed of [false, true]) {
       await db.query(insert('scheduled', '0').replace('2000', '1'))
       await measure('poll', () => poll(db, 'job', { ...SWEEP, fromMs: timersFromMs }))
       const { accounts } = await measure('turns', () => readPage(fromMs))
-      const offer = {
-        mayWait: true,
-        slots: 2,
-        accounts: accounts.map((each) => Object.assign(each, { slots: 2, isPaused: false })),
-      }
-      const request = {
-        kind: JOB_TABLE,
-        queue,
-        limits: limitsOf(encode, 1),
-        owner: 'me/1',
-        leaseMs: 15_000,
-        offer,
-        local: [],
-        timersFromMs,
-      }
-      const { items } = await measure('claim', () => claim(db, request))
+      const { items } = await measure('claim', () => claimTwo(accounts, timersFromMs))
       const [one, other] = items.map((each) =>
         Object.assign(each, { progress: null, commits: 0, leaseMs: 15_000 }),
       )
@@ -99,6 +108,21 @@ for (const isAnalyzed of [false, true]) {
     }
 
     await runTwoJobs()
+    // A backlog of a newer version is passed over once, a part in each claim.
+    await db.query(`update hf.job set status = 'completed' where status = 'ready'`)
+    await db.query(INSERT_NEWER, [], LONG)
+    let claims = 0
+    for (
+      let page = await readPage(0);
+      page.accounts.length > 0 && claims < 9;
+      page = await readPage(0)
+    ) {
+      assert.deepEqual((await claimTwo(page.accounts, Infinity)).items, [])
+      claims += 1
+    }
+    assert.equal(claims, 2)
+    await runTwoJobs()
+    await db.query('delete from hf.job where version = 2')
     for (const status of ['ready', 'scheduled']) await db.query(insert(status, '1 hour'), [], LONG)
     await db.query(insert('ready', '1 hour', 'n'), [], LONG)
     await db.query(insert('ready', '1 hour', `''`, 'n'), [], LONG)

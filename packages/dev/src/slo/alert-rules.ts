@@ -158,7 +158,7 @@ function jobAlerts(system: string): readonly Rule[] {
     {
       alert: 'HoldfastJobsParked',
       expr: `${aggregate('max', byJob, select('jobs', { system, state: 'parked' }))} > 0`,
-      // During a deploy, the old release parks jobs that the new one can read.
+      // During a deploy, the old release can park work that the new one then continues.
       for: '10m',
       labels: { severity: 'ticket' },
       annotations: {

@@ -8,6 +8,9 @@
  *   2. It replaces the turns of each lane by one at the end of its account's line.
  *   3. It replaces the turns of each account by one for each rank, at the end of the queue's line.
  *
+ * If it passes over items of a newer version, it also gives them turns in that version's line
+ * (`versions.ts`). On a first reading, assume that there are none.
+ *
  * All parts read the same snapshot, so a later part still sees the rows that an earlier one has
  * changed, and has to exclude them itself. Every lock skips locked rows, so the statement never
  * waits. `ctid` is the physical address of a row, which finds a locked row again without an index.
@@ -24,9 +27,13 @@ import {
 import type { WorkTable } from './kind.ts'
 import { RECHECK_MS } from './limits.ts'
 import { TURNS_MAX } from './turns.ts'
+import { versionLineSql } from './versions.ts'
 
 /** The wait for rows that are locked, usually by another worker's claim. */
 export const LOCKED_MS = 20
+
+/** Bounds the newer items that one claim passes over in a lane. The next claim continues from there. */
+const PASSED_MAX = 1_000
 
 /**
  * Returns the statement. Its one row has the claimed `items`, and `hasTurns`, which is false if
@@ -38,13 +45,15 @@ export const LOCKED_MS = 20
  * - `$4`: `Allotment.accounts` as JSON.
  * - `$5`: the version that the worker declares.
  * - `$6`: the length of the worker's leases, in milliseconds.
+ * - `$7`: the line that has the turns. It equals `$1`, unless it is a version line.
  */
 export const claimSql = (kind: WorkTable): string => `
   -- One time for all new turns, so that the order in which they are added decides between them.
   with moment as materialized (select clock_timestamp() as at),
   ${claimItemsSql(kind)},
   ${rotateLanesSql(kind.table)},
-  ${rotateAccountsSql(kind.table)}
+  ${rotateAccountsSql(kind.table)},
+  ${addVersionTurnsSql(kind.table)}
   select
     coalesce(json_agg(claimed order by ordinality, "waitedMs" desc, id), '[]') as items,
     exists (select from account_ranks)
@@ -77,8 +86,8 @@ const SHUFFLE_DELAY = `(hashtext(account || "heldUntilMs") & 1023) * interval '1
 
 /** The delay in milliseconds of the next turn of a lane that no limit holds back. */
 const LANE_DELAY_MS = `case
-  -- The lane was served, and goes to the end of the line.
-  when ids is not null then 0
+  -- The lane has advanced, and goes to the end of the line.
+  when has_claimed or newer_version is not null then 0
   -- Its items are locked by another transaction.
   when ${isOwnedSql()} then ${LOCKED_MS}
   -- Its next item is in a bucket that this shard does not own.
@@ -105,7 +114,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
         from (
           select ctid, from_at
           from hf.${table}_key_turn
-          where (name, account, key, tenant, rank) = ($1, given.account, given.key, given.tenant, given.rank)
+          where (name, account, key, tenant, rank) = ($7, given.account, given.key, given.tenant, given.rank)
             and turn_at >= given."turnAt"
           order by turn_at
           limit ${TURNS_MAX}
@@ -124,6 +133,10 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
         from hf.${table} as item
         where ${IN_LANE}
           and ${isOwnedSql()}
+          -- Newer items count toward the limit, so that this scan never runs through a backlog of
+          -- them. Those exactly at "from_at" do not, because the next turn cannot begin after them
+          -- while an item with the same time is waiting.
+          and (version <= $5::int or wake_at > lane.from_at)
         order by wake_at, id
         limit share
         for no key update skip locked
@@ -137,9 +150,10 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
     set status = case when is_blocked then 'blocked' else 'running' end,
       owner = case when not is_blocked then $2 end,
       wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs('$6')} end,
-      started_at = case when is_blocked or version > $5::int then started_at else clock_timestamp() end
+      started_at = case when is_blocked then started_at else clock_timestamp() end
     from chosen
     where item.ctid = row_address
+      and version <= $5::int
       and ${isHeldSql()}
       -- A restored shard can have old copies of items that have continued on another shard. It
       -- claims nothing until its buckets have been compared with those of the other shards.
@@ -154,6 +168,38 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
       ${claimedSql}
   )`
 
+/**
+ * Selects the item at which the next scan of `lane` begins: the oldest that is not among the claimed
+ * `ids` and that this worker could run. After `PASSED_MAX` newer items, it settles for one of those.
+ */
+const nextItemSql = (table: string): string => `
+  select wake_at as next_at, bucket
+  from (
+    select wake_at, bucket, version,
+      row_number() over (order by wake_at rows unbounded preceding) as position
+    from hf.${table}
+    where ${IN_LANE}
+      and id <> all(coalesce(ids, '{}'))
+    order by wake_at
+  ) as item
+  where version <= $5::int
+    or position > ${PASSED_MAX} and wake_at > lane.from_at
+  order by wake_at
+  limit 1`
+
+/** Selects the first time and the lowest version of the newer items of `lane` before `next_at`, or nulls. */
+const passedItemsSql = (table: string): string => `
+  select min(wake_at) as newer_at, min(version) as newer_version
+  from (
+    select wake_at, version
+    from hf.${table}
+    where ${IN_LANE}
+      and wake_at < coalesce(next_at, 'infinity')
+      and version > $5::int
+    -- The order makes PostgreSQL use the index of ready items.
+    order by wake_at
+  ) as item`
+
 const rotateLanesSql = (table: string): string => `
   -- Remove the turns that "lane" has locked.
   old_key_turns as (
@@ -161,34 +207,33 @@ const rotateLanesSql = (table: string): string => `
     where ctid = any(array(select unnest(turns) from lane))
   ),
 
-  -- Add one turn for each of those lanes that still has items. If a limit or a circuit breaker now
-  -- holds its key back, the turn lies in the future, and "held_by" lets a wakeup find it.
+  -- What is left in each of those lanes.
+  lane_after as materialized (
+    select lane.*, ids is not null as has_claimed, is_held, next_at, bucket, newer_at, newer_version
+    from lane
+    -- The items that have left the lane. If fewer than its share have started, its key has room.
+    cross join lateral (
+      select array_agg(id) as ids, count(owner) = share and "heldUntilMs" is not null as is_held
+      from claimed
+      where ordinality = lane.ordinality
+    ) as served
+    left join lateral (${nextItemSql(table)}) as remaining on true
+    cross join lateral (${passedItemsSql(table)}) as passed
+    where turns is not null
+  ),
+
+  -- Add one turn for each lane that has a next item. If a limit or a circuit breaker now holds its
+  -- key back, the turn lies in the future, and "held_by" lets a wakeup find it.
   new_key_turns as (
     insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, held_by, turn_at)
-    select $1, account, rank, tenant, key, wake_at,
+    select $7, account, rank, tenant, key, next_at,
       case when is_held then scope end,
       case
         when is_held then ${atMs('"heldUntilMs"')} + ${SHUFFLE_DELAY}
         else ${afterMs(LANE_DELAY_MS)}
       end
-    from
-      lane,
-      -- The items that have left the lane. If fewer than its share have started, its key has room.
-      lateral (
-        select array_agg(id) as ids, count(owner) = share and "heldUntilMs" is not null as is_held
-        from claimed
-        where ordinality = lane.ordinality
-      ) as served,
-      -- The oldest item that stays, where the next scan begins. Without one, no turn is added.
-      lateral (
-        select wake_at, bucket
-        from hf.${table}
-        where ${IN_LANE}
-          and id <> all(coalesce(ids, '{}'))
-        order by wake_at
-        limit 1
-      ) as remaining
-    where turns is not null
+    from lane_after
+    where next_at is not null
     -- The lanes that got the fewest slots are first next time.
     order by share, ordinality
     returning account, rank, turn_at
@@ -214,7 +259,7 @@ const rotateAccountsSql = (table: string): string => `
         from (
           select ctid, rank, from_at
           from hf.${table}_account_turn
-          where name = $1
+          where name = $7
             and account = given.account
             and turn_at >= given."turnAt"
           order by turn_at
@@ -245,7 +290,7 @@ const rotateAccountsSql = (table: string): string => `
         lateral (
           select turn_at
           from hf.${table}_key_turn
-          where (name, account, rank) = ($1, account_ranks.account, account_ranks.rank)
+          where (name, account, rank) = ($7, account_ranks.account, account_ranks.rank)
             and turn_at >= first_at
             and ${USE_TURN_ORDER_INDEX}
             and ctid not in (select unnest(turns) from lane)
@@ -261,10 +306,27 @@ const rotateAccountsSql = (table: string): string => `
   -- place, because "greatest" ignores null. So keys that are held back cost an account no turn.
   new_account_turns as (
     insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
-    select $1, account, rank, from_at,
+    select $7, account, rank, from_at,
       greatest(from_at, "turnAt", ${afterMs('coalesce("delayMs", case when is_served then 0 end)')})
     from
       first_key_turns join visited using (account),
       lateral (select account = any(array(select account from claimed)) as is_served) as outcome
     order by is_served, ordinality
+  )`
+
+const addVersionTurnsSql = (table: string): string => `
+  -- The new turn of a lane does not reach the items that were passed over, so they get another.
+  version_key_turns as (
+    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
+    select ${versionLineSql('$1', 'newer_version')}, account, rank, tenant, key, newer_at, (select at from moment)
+    from lane_after
+    where newer_version is not null
+    returning name, account, rank, turn_at
+  ),
+
+  -- Give their accounts turns in the same line.
+  version_account_turns as (
+    insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
+    select name, account, rank, turn_at, turn_at
+    from version_key_turns
   )`

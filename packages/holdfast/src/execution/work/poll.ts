@@ -32,8 +32,9 @@ import {
   PARKED_BY_CRASHES,
   selectHeldAccounts,
 } from './crashes.ts'
-import type { ExpiredItem, WorkTable } from './kind.ts'
+import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
 import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
+import { linesSql } from './versions.ts'
 
 /** Bounds the rows that one statement changes for one name. */
 export const BATCH_ROWS = 1_000
@@ -77,13 +78,27 @@ async function selectOne<Row>(
   return row
 }
 
+/** Returns a `from` item with a row for each queue. The arguments are parameters that hold arrays. */
+const queuesSql = (names: string, versions: string): string =>
+  `unnest(${names}::text[], ${versions}::int[]) as queues(wanted, declared_version)`
+
+const namesOf = (queues: readonly DeclaredQueue[]): string[] => queues.map(({ name }) => name)
+const versionsOf = (queues: readonly DeclaredQueue[]): number[] =>
+  queues.map(({ version }) => version)
+
+/**
+ * True for every timer, and for the lease of an item that this worker could run. The crash of a
+ * newer item is counted by a worker that declares its version (V1 in `versions.ts`).
+ */
+const MAY_WAKE = `(status <> 'running' or version <= declared_version)`
+
 /**
  * Returns a `from` list with the earliest timers and leases that match `condition`: up to `limit`
- * for each name and status. Each pair is one ordered scan of the `_timer` index. `names` is the
- * parameter that holds the names, and `limit` may end in a locking clause.
+ * for each name and status. Each pair is one ordered scan of the `_timer` index. `queues` is the
+ * result of `queuesSql`, and `limit` may end in a locking clause.
  */
-const timersSql = (table: string, names: string, condition: string, limit = '1'): string => `
-  unnest(${names}::text[]) as names(wanted),
+const timersSql = (table: string, queues: string, condition: string, limit = '1'): string => `
+  ${queues},
   unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
   lateral (
     select ctid, status, owner, wake_at
@@ -98,15 +113,20 @@ const timersSql = (table: string, names: string, condition: string, limit = '1')
   ) as timer`
 
 /**
- * Returns a SQL expression for the time at which an idle worker next has work. `names` is the
- * parameter that holds the names of its queues.
+ * Returns a SQL expression for the time at which an idle worker next has work. `bind` adds a
+ * parameter and returns its placeholder.
  */
-export function selectNextWork(table: string, names: string): string {
+export function selectNextWork(
+  table: string,
+  declared: readonly DeclaredQueue[],
+  bind: (value: unknown) => string,
+): string {
+  const queues = queuesSql(bind(namesOf(declared)), bind(versionsOf(declared)))
   return `least(
     -- The first timer or lease.
     (
       select min(wake_at)
-      from ${timersSql(table, names, 'true')}
+      from ${timersSql(table, queues, MAY_WAKE)}
     ),
     -- The first end of a retention. It is delayed, so that one wakeup purges many rows.
     (
@@ -117,21 +137,39 @@ export function selectNextWork(table: string, names: string): string {
       order by expires_at
       limit 1
     ),
-    -- The first turn.
+    -- The first turn in any line that the worker reads.
     (
       select min(turn_at)
       from
-        unnest(${names}::text[]) as wanted,
+        ${queues},
+        lateral ${linesSql(table, 'wanted', 'declared_version')} as lines,
         lateral (
           select turn_at
           from hf.${table}_account_turn
-          where name = wanted
+          where name = line
             and ${USE_TURN_ORDER_INDEX}
           order by turn_at
           limit 1
         ) as first
     )
   )`
+}
+
+/** Returns the version lines of these queues that have turns and that the worker reads. @throws HF_DB_* */
+export async function findVersionLines(
+  database: Database,
+  table: string,
+  queues: readonly DeclaredQueue[],
+): Promise<readonly { readonly name: string; readonly line: string }[]> {
+  const versioned = queues.filter(({ version }) => version > 1)
+  if (versioned.length === 0) return []
+  const text = `
+    select wanted as name, line
+    from
+      ${queuesSql('$1', '$2')},
+      lateral ${linesSql(table, 'wanted', 'declared_version')} as lines
+    where line <> wanted`
+  return select(database, text, namesOf(versioned), versionsOf(versioned))
 }
 
 /** What a poll has done and found. */
@@ -145,12 +183,14 @@ export interface Poll {
    * expired or is about to.
    */
   readonly hasLateLeases: boolean
-  /** Where the next poll's scans can begin. No timer or lease ends before this time. */
+  /** Where the next poll's scans can begin. Nothing that it may wake is due earlier. */
   readonly timersFromMs: number
   /** The time until the next timer, if that is within a second. */
   readonly dueInMs: number | null
   readonly heldAccounts: readonly HeldAccount[]
 }
+
+const QUEUES = queuesSql('$1', '$6')
 
 /** True if an item has crashed too often, including the crash that this poll counts. */
 const IS_PARKING = `item.crashes + is_crash::int >= ${CRASHES_PARKED}`
@@ -162,6 +202,7 @@ const SET_READY_OR_PARKED = setStatusSql(
 
 /** True for an expired timer, and for an expired lease that this worker may take over. */
 const IS_DUE = `wake_at between ${atMs('$2')} and now()
+  and ${MAY_WAKE}
   and (status <> 'running' or $5::boolean and id <> all($4::uuid[]))`
 
 /** True for a lease that has expired or is about to, unless this worker is running its item. */
@@ -169,13 +210,19 @@ const IS_LATE_LEASE = `waiting = 'running'
   and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms'
   and id <> all($4::uuid[])`
 
-const IS_OVERDUE = `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}`
+/**
+ * True for a timer or a lease that the next poll still has to reach. The expired lease of a newer
+ * item falls behind `timersFromMs`, and so stops counting against the limits (`usage.ts`).
+ */
+const IS_OVERDUE = `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}
+  and ${MAY_WAKE}`
 
 const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
 
 /**
  * Wakes the items that are due, and selects a `Poll`. The parameters are those of `PollRequest`:
- * `$1` is `names`, `$2` is `fromMs`, `$3` is `worker`, `$4` is `running` and `$5` is `mayTakeOver`.
+ * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
+ * `$4` is `running` and `$5` is `mayTakeOver`.
  */
 const pollSql = (table: string): string => `
   -- Lock the items whose timers or leases have expired.
@@ -185,7 +232,7 @@ const pollSql = (table: string): string => `
       status = 'running' as was_running,
       -- An owner begins with the ID of its worker. Timers and released leases have no owner.
       coalesce(not starts_with(owner, $3), false) as is_crash
-    from ${timersSql(table, '$1', IS_DUE, `${BATCH_ROWS} for no key update skip locked`)}
+    from ${timersSql(table, QUEUES, IS_DUE, `${BATCH_ROWS} for no key update skip locked`)}
   ),
 
   -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
@@ -214,14 +261,14 @@ const pollSql = (table: string): string => `
       from woken
       where was_running
     ) as expired,
-    not $5 and exists (select from ${timersSql(table, '$1', IS_LATE_LEASE)}) as "hasLateLeases",
+    not $5 and exists (select from ${timersSql(table, QUEUES, IS_LATE_LEASE)}) as "hasLateLeases",
     (
       select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
-      from ${timersSql(table, '$1', IS_OVERDUE)}
+      from ${timersSql(table, QUEUES, IS_OVERDUE)}
     ) as "timersFromMs",
     (
       select (extract(epoch from min(wake_at) - now()) * 1000)::float8
-      from ${timersSql(table, '$1', IS_DUE_SOON)}
+      from ${timersSql(table, QUEUES, IS_DUE_SOON)}
     ) as "dueInMs",
     (
       select coalesce(json_agg(held), '[]')
@@ -230,7 +277,7 @@ const pollSql = (table: string): string => `
 
 /** Selects what a poll makes ready. */
 export interface PollRequest {
-  readonly names: readonly string[]
+  readonly queues: readonly DeclaredQueue[]
   /** Where the scans begin: `timersFromMs` of the previous poll, or `-Infinity` in a sweep. */
   readonly fromMs: number
   /**
@@ -252,8 +299,9 @@ export interface PollRequest {
 
 /** Makes the items ready whose timers or leases have expired. */
 export async function poll(database: Database, table: string, request: PollRequest): Promise<Poll> {
-  const { names, fromMs, worker, running, mayTakeOver } = request
-  return selectOne(database, pollSql(table), names, fromMs, worker, running, mayTakeOver)
+  const { queues, fromMs, worker, running, mayTakeOver } = request
+  const params = [namesOf(queues), fromMs, worker, running, mayTakeOver, versionsOf(queues)]
+  return selectOne(database, pollSql(table), ...params)
 }
 
 /** Locks and selects a batch of the rows that have expired since `$1`. */

@@ -41,7 +41,7 @@ export interface UsageRequest {
   readonly offer: Offer
   /** The items that this worker runs. */
   readonly local: readonly Keyed[]
-  /** Where the scan of running items begins. The last poll found no lease that ends earlier. */
+  /** Where the scan of running items begins. The last poll found no live lease that ends earlier. */
   readonly timersFromMs: number
 }
 
