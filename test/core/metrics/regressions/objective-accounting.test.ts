@@ -149,6 +149,11 @@ test('a redriven dead letter and the event behind it are still late', async (t) 
   )
   const client = new Client(url)
   await client.connect()
+  // Until the relay's next pass, the second event is still in the outbox, where it would not be aged.
+  await eventually(
+    'the second event waits behind it',
+    async () => (await client.query('select from hf.waiting_event')).rowCount === 2,
+  )
   await client.query(`update hf.waiting_event set enqueued_at = enqueued_at - interval '2 days'`)
   await client.end()
 
