@@ -4,7 +4,7 @@
  * PGlite runs in memory on this thread. An instance is emptied and reused when possible, because
  * starting one takes a third of a second. PostgreSQL is a real server (`postgres-server.ts`) in a
  * temporary directory. It starts on first use, once per test process, and each test gets its own
- * database on it.
+ * database on it, which lasts until the end of the test's file.
  *
  * @example
  * for (const engine of engines) {
@@ -16,16 +16,13 @@
  */
 import { after } from 'node:test'
 import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
-import {
-  connectPostgres,
-  ensureDatabase,
-} from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { createRoles } from './documented-roles.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
 import { TEMPLATES } from './pglite-template.ts'
-import { type PostgresServer, startPostgres } from './postgres-server.ts'
+import { type SharedServer, startSharedServer } from './shared-server.ts'
 
 /** A connection pool for a database that belongs to one test. */
 export type FreshDatabase = ConnectionPool & AsyncDisposable & { readonly url: string | undefined }
@@ -81,10 +78,8 @@ export const engines: readonly DatabaseEngine[] = [
 
 /** Creates an empty database on this process's PostgreSQL server and returns its URL. */
 export async function freshPostgresUrl(): Promise<string> {
-  server ??= startPostgres()
-  const { url } = await server
-  databases += 1
-  return ensureDatabase(url, `test_${databases}`)
+  server ??= startSharedServer()
+  return (await server).createDatabase(`test_${(databases += 1)}`)
 }
 
 /** Registers cleanup for a helper module whose state is shared by all test files of a process. */
@@ -92,9 +87,21 @@ export function afterAllFiles(cleanup: () => Promise<unknown>): void {
   cleanups.push(cleanup)
 }
 
+/** Registers cleanup for what a helper module keeps for one test file, such as a database on PostgreSQL. */
+export function betweenFiles(cleanup: () => Promise<unknown>): void {
+  fileCleanups.push(cleanup)
+}
+
+/** The runner calls this before a process takes another file. */
+export async function cleanUpFile(): Promise<void> {
+  await Promise.all(fileCleanups.map((cleanup) => cleanup()))
+  await (await server?.catch(() => undefined))?.dropDatabases()
+}
+
+const fileCleanups: (() => Promise<unknown>)[] = []
 const cleanups: (() => Promise<unknown>)[] = []
 const spare: ConnectionPool[] = []
-let server: Promise<PostgresServer> | undefined
+let server: Promise<SharedServer> | undefined
 let pooler: Promise<PgBouncer> | undefined
 let databases = 0
 let hasEnded = false

@@ -1,9 +1,9 @@
 /**
- * Serves the `payments` service without a network. All tests in a process share one database per
- * engine.
+ * Serves the `payments` service without a network. Its database on PGlite is shared by all tests in a
+ * process, and that on PostgreSQL by all tests in a file.
  */
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { afterAllFiles, type DatabaseEngine, pglite } from './databases.ts'
+import { afterAllFiles, betweenFiles, type DatabaseEngine, pglite } from './databases.ts'
 import {
   type PaymentsHooks,
   truncatePayments,
@@ -45,5 +45,13 @@ export async function paymentsShop(
   const service = paymentsService(hooks)
   return createTestServer(database, { service, system: paymentsSystem(service) })
 }
+
+betweenFiles(async () => {
+  for (const [engine, database] of databases) {
+    if (engine === pglite) continue
+    databases.delete(engine)
+    await database.close()
+  }
+})
 
 afterAllFiles(() => Promise.all([...databases.values()].map((database) => database.close())))

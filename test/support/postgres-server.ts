@@ -1,5 +1,6 @@
 /** A temporary PostgreSQL server for tests, stress runs and benchmarks. The caller must stop it. */
 import { execFile, execFileSync, spawn } from 'node:child_process'
+import { createHmac, hash, pbkdf2Sync } from 'node:crypto'
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
@@ -56,7 +57,7 @@ export async function createPostgresDirectory(
   // PostgreSQL refuses to run as root.
   const user =
     process.getuid?.() === 0 ? { uid: unprivilegedId('-u'), gid: unprivilegedId('-g') } : undefined
-  await writeFile(join(cwd, 'password'), PASSWORD)
+  await writeFile(join(cwd, 'password'), toScramSecret(PASSWORD))
   if (user !== undefined) {
     await Promise.all([cwd, join(cwd, 'password')].map((path) => chown(path, user.uid, user.gid)))
   }
@@ -134,6 +135,19 @@ async function launch(
     throw new Error(`PostgreSQL did not start:\n${log}`)
   }
   return { pid: server.pid, stop }
+}
+
+/**
+ * Hashes a password as PostgreSQL stores it (RFC 5803), but with one iteration. The default of 4,096 costs the server
+ * more CPU time than the rest of a connection's start, and PostgreSQL 14 has no setting for it.
+ */
+function toScramSecret(password: string): string {
+  const salt = Buffer.alloc(16, 'salt')
+  const salted = pbkdf2Sync(password, salt, 1, 32, 'sha256')
+  const deriveKey = (name: string): Buffer => createHmac('sha256', salted).update(name).digest()
+  const storedKey = hash('sha256', deriveKey('Client Key'), 'base64')
+  const serverKey = deriveKey('Server Key').toString('base64')
+  return `SCRAM-SHA-256$1:${salt.toString('base64')}$${storedKey}:${serverKey}`
 }
 
 function unprivilegedId(flag: '-u' | '-g'): number {

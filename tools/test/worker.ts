@@ -2,9 +2,8 @@
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-// Imported here so that its `after` hook, which stops the shared databases, runs after the last file.
-// oxlint-disable-next-line import/no-unassigned-import
-import '../../test/support/databases.ts'
+// Because it is imported here, its `after` hook, which stops the shared databases, runs after the last file.
+import { cleanUpFile } from '../../test/support/databases.ts'
 
 // The enclosing test keeps Node from running the top-level `after` hooks between two files.
 test('files', async () => {
@@ -17,5 +16,6 @@ test('files', async () => {
     // The pool replies to the reporter's message about this file.
     const [message] = await once(process, 'message')
     next = (message as { file?: string }).file
+    if (next !== undefined) await cleanUpFile()
   }
 })

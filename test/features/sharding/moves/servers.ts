@@ -1,12 +1,10 @@
 /**
  * Three PostgreSQL servers with logical replication, which the tests of one process share.
  */
-import {
-  connectPostgres,
-  ensureDatabase,
-} from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { afterAllFiles } from '../../../support/databases.ts'
-import { type PostgresServer, startPostgres } from '../../../support/postgres-server.ts'
+import assert from 'node:assert/strict'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { afterAllFiles, betweenFiles } from '../../../support/databases.ts'
+import { type SharedServer, startSharedServer } from '../../../support/shared-server.ts'
 import { type ExtraTables, MoveRig, type RigDatabase } from './rig.ts'
 
 /** By default, a server starts a replication worker only every 5 seconds. */
@@ -19,9 +17,10 @@ const SETTINGS = [
   [],
 ]
 
-let servers: Promise<PostgresServer[]> | undefined
+let servers: Promise<SharedServer[]> | undefined
 let databases = 0
 
+betweenFiles(async () => Promise.all((await servers)?.map((each) => each.dropDatabases()) ?? []))
 afterAllFiles(async () => Promise.all((await servers)?.map((server) => server.stop()) ?? []))
 
 /** Opens a pool that a rig can own. */
@@ -36,14 +35,14 @@ export function connect(url: string): RigDatabase {
   }
 }
 
-async function fresh(url = ''): Promise<RigDatabase> {
-  return connect(await ensureDatabase(url, `moves_${(databases += 1)}`))
+async function fresh(server: SharedServer = assert.fail()): Promise<RigDatabase> {
+  return connect(await server.createDatabase(`moves_${(databases += 1)}`))
 }
 
 /** Starts the wallets with each shard on a server of its own. */
 export async function openOnServers(shards: number, extra?: ExtraTables): Promise<MoveRig> {
-  servers ??= Promise.all(SETTINGS.map((own) => startPostgres([...COMMON, ...own])))
-  const urls = (await servers).map(({ url }) => url)
-  const pools = await Promise.all(urls.slice(0, shards).map(fresh))
-  return MoveRig.open(await fresh(urls.at(-1)), pools, extra)
+  servers ??= Promise.all(SETTINGS.map((own) => startSharedServer([...COMMON, ...own])))
+  const running = await servers
+  const pools = await Promise.all(running.slice(0, shards).map(fresh))
+  return MoveRig.open(await fresh(running.at(-1)), pools, extra)
 }
