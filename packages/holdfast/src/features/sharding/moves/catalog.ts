@@ -90,10 +90,16 @@ export const SCHEMA_VERSION_SQL: string = `(
     where not starts_with(scope, '${featureScope({ name: '' })}') or scope in (${MOVED_SCOPES.join(', ')})
     union all select file || '/' || done from hf.migration_progress) as applied)`
 
-/** Changes with the service's tables and columns, whichever tool has migrated them. */
+/**
+ * Changes with the service's tables and columns, whichever tool has migrated them. Each transaction of a mover computes
+ * it, so it uses a subquery: a join would read all of `pg_attribute`.
+ */
 export const COLUMNS_HASH_SQL: string = `(
-  select sum(hashtextextended(concat_ws(' ', relname, attname, atttypid, atttypmod), 0))::text
-  from pg_class as c join pg_attribute on attrelid = c.oid and attnum > 0
+  select sum((
+    select sum(hashtextextended(concat_ws(' ', relname, attname, atttypid, atttypmod), 0))
+    from pg_attribute
+    where attrelid = c.oid and attnum > 0))::text
+  from pg_class as c
   where relkind in ('r', 'p') and not relispartition and ${IS_SERVICE_RELATION_SQL})`
 
 /** Changes with every restart and failover. */
@@ -195,10 +201,11 @@ const IDENTITY_HAS_KEY = `not exists (
       where indrelid = part.oid and attname = wanted.key and indimmediate and case part.relreplident
         when 'i' then indisreplident and c.relkind = 'r' when 'n' then false else indisprimary end)))`
 
-// Before PostgreSQL 18, REPLICA IDENTITY FULL ignores generated columns.
+// Before PostgreSQL 18, REPLICA IDENTITY FULL ignores generated columns. The second condition on `tree.oids` lets
+// PostgreSQL use the index of `pg_attribute`.
 const IDENTITY_HAS_GENERATED = `exists (
   select from pg_class as part join pg_attribute on attrelid = part.oid and attgenerated <> '' and not attisdropped
-  where part.oid = any(tree.oids) and case part.relreplident
+  where part.oid = any(tree.oids) and attrelid = any(tree.oids) and case part.relreplident
     when 'f' then current_setting('server_version_num')::int >= 180000
     else exists (select from pg_index where indrelid = part.oid and attnum = any(${INDEX_COLUMNS})
       and case part.relreplident when 'i' then indisreplident else indisprimary end) end)`
@@ -241,10 +248,11 @@ const SEQUENCES = `array(
     ${SEQUENCE_FIELDS})
   from pg_sequence join (
     select objid, refobjsubid from pg_depend
-    where classid = 'pg_class'::regclass and refobjid = c.oid and deptype = 'i'
+    where classid = 'pg_class'::regclass and refclassid = 'pg_class'::regclass and refobjid = c.oid and deptype = 'i'
     union
-    select refobjid, adnum from pg_attrdef join pg_depend on classid = 'pg_attrdef'::regclass and objid = pg_attrdef.oid
-    where adrelid = c.oid and refclassid = 'pg_class'::regclass) as used(id, number) on used.id = seqrelid
+    select refobjid, (select adnum from pg_attrdef where oid = objid) from pg_depend
+    where classid = 'pg_attrdef'::regclass and objid = any(array(select oid from pg_attrdef where adrelid = c.oid))
+      and refclassid = 'pg_class'::regclass) as used(id, number) on used.id = seqrelid
   order by used.number)`
 
 const SAFE_TRIGGERS = MOVED_FEATURES.flatMap((each) => each.moveSafeTriggers ?? [])
