@@ -30,9 +30,9 @@ const subscription = workflow(billing, database, {
     await w.sleep('untilDue', dueAt)
     const chargeId = await w.step(
       'charge',
-      async ({ use, idempotencyKey }) => {
+      async ({ use, idempotencyKey, fail }) => {
         const charge = await use(payments).charge(cents, idempotencyKey)
-        return charge.isPaid ? charge.id : w.abort('declined')
+        return charge.isPaid ? charge.id : fail('The card was declined.')
       },
       { pivot: true },
     )

@@ -173,7 +173,7 @@ export class AttemptRig implements AsyncDisposable {
     const listener = await context.world.network.listen({ host: 'media', port: 1 }, (request) =>
       host.handle(request),
     )
-    rig.#listeners.defer(() => listener.close())
+    rig.#listeners.defer(() => void listener.close())
     const operation = {
       trace: newTrace(context.world.random),
       deadline: undefined,

@@ -35,7 +35,6 @@ interface Situation extends Partial<Pick<State, 'status' | 'failures'>> {
   readonly logged: number
 }
 
-const FAILS_TWICE = { status: 'failed', starts: 2, failures: 2, logged: 2 }
 const FAILS_AT_ONCE = { seconds: 2, status: 'failed', starts: 1, failures: 1, logged: 0 }
 
 const SITUATIONS: Readonly<Record<string, Situation>> = {
@@ -47,16 +46,13 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     logged: 0,
   },
   'an error uses an attempt': {
-    ...FAILS_TWICE,
+    status: 'failed',
+    starts: 2,
+    failures: 2,
+    logged: 2,
     run: chargeCard,
     seconds: 3,
     recorded: /^HF_HANDLER_FAILED .*TypeError: declined with token=\[redacted\]/,
-  },
-  'a timeout uses an attempt': {
-    ...FAILS_TWICE,
-    run: untilAborted,
-    seconds: 24,
-    recorded: /`timeout`|enqueue a job for longer work/,
   },
   '`fail` ends the retries': {
     ...FAILS_AT_ONCE,
@@ -96,6 +92,19 @@ for (const kind of KINDS)
         assert.match(`${history[0]?.code} ${history[0]?.message}`, recorded)
         assert.ok(!(await rig.lines()).includes('done'), 'the transaction is rolled back')
       })
+
+    test('a timeout uses an attempt, and says what to do', async () => {
+      await using rig = await startRig(kind, { run: untilAborted, retry: { maxAttempts: 2 } })
+      await rig.time.advance(2_000, 20)
+
+      // The sender of an event blames its first timeout on the consumer (V3 in `edge-sender.ts`).
+      const starts = kind === 'prepare phase' || kind === 'event handler' ? 3 : 2
+      await rig.assertState({ status: 'failed', starts, failures: 2 })
+      assert.equal(rig.errors.length, starts)
+      const { history } = await rig.read()
+      assert.equal(history.length, starts)
+      assert.match(history[0]?.message ?? '', /`timeout`|enqueue a job for longer work/)
+    })
 
     test('work that Holdfast turns away uses no attempt', async () => {
       await using rig = await startRig(kind, {

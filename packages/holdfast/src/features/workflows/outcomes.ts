@@ -211,7 +211,9 @@ function recordCompensation(
       entry.assumed === 'succeeded'
         ? 'Only an operator has recorded that success'
         : 'The callee has lost the idempotency key, or derives or scopes it differently now'
-    const error = `${entry.target} succeeded, but its compensation found nothing to undo. ${cause}. Undo the call by hand`
+    const error =
+      `${entry.target} succeeded, but its compensation found nothing to undo. ` +
+      `${cause}. Undo the call by hand`
     return halt(journal, entry, atMs, error)
   }
   const ended = journal.set(entry, { compensatedAtMs: atMs, setback: undefined })

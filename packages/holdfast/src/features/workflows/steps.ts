@@ -173,7 +173,9 @@ function toSuccess(value: unknown): StepOutcome {
   try {
     return { kind: 'ok', output: encodeResult(value, 'its result') }
   } catch (error) {
-    const message = `${describeProblem(error)}. The step has run, so record that with \`holdfast workflows retry --assume succeeded\``
+    const message =
+      `${describeProblem(error)}. The step has run, ` +
+      `so record that with \`holdfast workflows retry --assume succeeded\``
     return { kind: 'mistake', message }
   }
 }
