@@ -5,9 +5,8 @@
  * an errno name such as ECONNREFUSED. These codes mean the same for every driver.
  *
  * Invariants:
- *   Q1. A message never contains a parameter value or a password. PostgreSQL's message is included
- *       only for SQLSTATE classes whose messages name columns, tables, constraints or servers. The
- *       original error is in `cause`.
+ *   Q1. A message never contains a parameter value or a password. `telemetry/sql-errors.ts` decides
+ *       whether PostgreSQL's message is included. The original error is in `cause`.
  *   Q2. Every error maps to exactly one code in the catalog.
  *
  * Source: PostgreSQL 18, appendix A (error codes).
@@ -18,6 +17,7 @@ import {
   HoldfastError,
   isHoldfastError,
 } from '../base/errors/index.ts'
+import { redactServerMessage } from '../telemetry/index.ts'
 import { ConnectionWaitError } from './connection-share.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
@@ -70,12 +70,6 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
 /** Matches the codes after which a connection is unusable. */
 const CONNECTION_LOST_CODES =
   /^(08...|57P0[1-5]|25P0[34]|ECONN.*|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|E.*UNREACH|ENETDOWN|ENOENT)$/
-
-/**
- * Matches the SQLSTATE classes whose messages name only schema objects. Others, such as class 22,
- * quote the offending value.
- */
-const SAFE_MESSAGE_CLASSES = /^(0A|23|25|2B|3F|42|55)/
 
 /** Converts a driver error to a `HoldfastError`. A `HoldfastError` is returned unchanged. */
 export function databaseError(error: unknown, sanitizedSql = ''): HoldfastError {
@@ -153,14 +147,9 @@ function classifyDriverError(driver: DriverError): readonly [Code, string] {
   if (/^0800[16]$/.test(driver.code) && driver.routine !== undefined)
     return ['HF_DB_UNREACHABLE', `the database could not reach a foreign server: ${driver.message}`]
   if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
-  if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01')
-    return ['HF_DB_STATEMENT_FAILED', driver.message]
   if (driver.code === '')
     return ['HF_DB_STATEMENT_FAILED', 'the driver could not send the statement; see the cause']
-  return [
-    'HF_DB_STATEMENT_FAILED',
-    'the server rejected the statement; see the cause for its message',
-  ]
+  return ['HF_DB_STATEMENT_FAILED', redactServerMessage(driver)]
 }
 
 function buildErrorData({ code, constraint, table, column }: DriverError): unknown {

@@ -53,6 +53,7 @@ export {
   redactText,
   SECRET_NAME,
 } from './redact.ts'
+export { describeSqlError, redactServerMessage } from './sql-errors.ts'
 export { createLogger, LOG_LEVELS, type LogSink, type LogSource } from './logger.ts'
 export { endWith, errorTypeOf, isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'
 export { reportError } from './report-error.ts'

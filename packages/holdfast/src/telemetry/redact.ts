@@ -4,13 +4,13 @@
  * Invariants:
  *   R1. A field is removed at any depth if its name indicates a secret or a payload. A number
  *       or a boolean can be a secret, but is not a payload.
- *   R2. An error keeps only its type, code, message, stack frames and causes. Its message is
- *       withheld if it comes from the database or wraps such an error, because PostgreSQL quotes
- *       row values and query builders quote parameters.
+ *   R2. An error keeps only its type, code, message, stack frames and causes. If it is a SQL error
+ *       or wraps one, `sql-errors.ts` decides its message, because a wrapper can quote parameters.
  *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
  *       input is.
  */
 import { isError, isHoldfastError } from '../base/errors/index.ts'
+import { describeSqlError } from './sql-errors.ts'
 
 const REDACTED = '[redacted]'
 const TRUNCATED = '[truncated]'
@@ -126,6 +126,9 @@ function redactValue(value: unknown, depth: number, budget: Budget): unknown {
   if (typeof value !== 'object') return undefined
   if (depth > DEPTH_MAX) return TRUNCATED
   if (isError(value)) return redactObject(describeError(value), depth, budget)
+  // The cause of a Prisma adapter's error is a plain object with all fields of the server's error.
+  const sqlMessage = describeSqlError(value)
+  if (sqlMessage !== undefined) return redactValue(sqlMessage, depth, budget)
   if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
   if (value instanceof Map || value instanceof Set) return `[${value.size} entries]`
   if (hasJson(value)) return redactValue(value.toJSON(), depth + 1, budget)
@@ -165,6 +168,8 @@ function describeError(error: Error): object {
     .replace(message, '')
     .split('\n')
     .filter((line) => line.startsWith('    at '))
+    // Knex extends the message later, so the stack can have only a part of it.
+    .filter((line) => stack.includes(message) || !String(message).includes(line))
   const errors = listCombinedErrors(error)
   return {
     type,
@@ -190,21 +195,24 @@ export function redactMessage(error: Error): string {
   if (isHoldfastError(error)) return error.message
   // Some clients copy a response's body, or its absence, into `message`.
   if (typeof error.message !== 'string') return '[the message is not text]'
-  if (involvesDatabase(error)) return '[withheld, because it can contain row values]'
+  const sqlMessage = findSqlMessage(error)
+  if (sqlMessage !== undefined) return redactText(sqlMessage)
   // `JSON.parse` quotes its input.
   if (error.name === 'SyntaxError' && error.message.endsWith('is not valid JSON'))
     return 'the text is not valid JSON'
   return redactText(error.message)
 }
 
-function involvesDatabase(error: Error): boolean {
+/** Describes the first SQL error among an error, its causes and the errors that they combine. */
+function findSqlMessage(error: Error): string | undefined {
   const errors: unknown[] = [error]
   // An array's iterator also visits the elements that are added along the way.
   for (const current of errors) {
-    if (!isError(current)) continue
-    const isFromServer = 'severity' in current || 'routine' in current
-    if (isFromServer || (isHoldfastError(current) && current.code.startsWith('HF_DB_'))) return true
-    if (errors.length < CAUSES_MAX) errors.push(current.cause, ...listCombinedErrors(current))
+    if (isHoldfastError(current) && current.code.startsWith('HF_DB_')) return current.message
+    const message = describeSqlError(current)
+    if (message !== undefined) return message
+    if (isError(current) && errors.length < CAUSES_MAX)
+      errors.push(current.cause, ...listCombinedErrors(current))
   }
-  return false
+  return undefined
 }

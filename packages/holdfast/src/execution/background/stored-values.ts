@@ -25,7 +25,12 @@ import {
   unstorable,
   validate,
 } from '../../model/serialization/index.ts'
-import { listCombinedErrors, redactMessage, redactText } from '../../telemetry/index.ts'
+import {
+  describeSqlError,
+  listCombinedErrors,
+  redactMessage,
+  redactText,
+} from '../../telemetry/index.ts'
 import { parsePrincipal } from '../auth/index.ts'
 
 const ID_CHARS_MAX = 255
@@ -158,7 +163,7 @@ function summarizeError(error: unknown, depth: number): string {
   try {
     if (error instanceof HoldfastError) return `${error.code}: ${error.message}`
     if (!isError(error)) {
-      const message: unknown = Object(error).message ?? error
+      const message: unknown = describeSqlError(error) ?? Object(error).message ?? error
       const isText = typeof message === 'string' && message !== ''
       return isText ? redactText(message) : `a value of type ${typeof error}`
     }
