@@ -324,3 +324,14 @@ test('a statement that PostgreSQL cannot plan without its values works however o
   assert.equal((await other.query('select from s')).rowCount, 1)
   await Promise.all([database.close(), other.close()])
 })
+
+test("a direct connection has the server's keepalives, except for those that its URL sets", async () => {
+  const url = `${await freshPostgresUrl()}?options=-c%20tcp_keepalives_count%3D7`
+  const database = openDatabase(connectPostgres({ url }), world)
+
+  const { rows } = await database.query(`
+    select setting from pg_settings where name like 'tcp_keepalives%' order by name`)
+  await database.close()
+
+  assert.deepEqual(rows, [{ setting: '7' }, { setting: '5' }, { setting: '2' }])
+})

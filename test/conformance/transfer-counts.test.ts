@@ -14,7 +14,7 @@ import { startCollector } from '../../bench/method/collector.ts'
 import { startProductionServer, startServer } from '../../bench/transfer/holdfast.ts'
 import { generateSigningKey, signTokens } from '../../bench/transfer/production.ts'
 import { nthTransfer, PATH } from '../../bench/transfer/workload.ts'
-import { freshPostgresUrl } from '../support/databases.ts'
+import { freshPostgresUrl, hasTransactionTimeout } from '../support/databases.ts'
 
 /** The minimum of this many transfers leaves out background work, and statements that are prepared again. */
 const TRANSFERS = 40
@@ -81,6 +81,7 @@ async function assertCounts(
     agent,
     headers: { 'content-type': 'application/json', ...sender },
   }
+  const statements = expected.statements + Number(await hasTransactionTimeout(url))
   const take = startCounting(t, url)
   const least: Record<string, number> = {}
   for (let n = 0; n < TRANSFERS; n += 1) {
@@ -96,7 +97,7 @@ async function assertCounts(
       least[name] = Math.min(count, least[name] ?? count)
   }
   const { promises = Infinity, ...exact } = least
-  assert.deepEqual(exact, expected)
+  assert.deepEqual(exact, { ...expected, statements })
   assert.ok(promises <= promisesMax, `${promises} promises, and the limit is ${promisesMax}`)
 }
 

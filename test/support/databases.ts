@@ -15,6 +15,7 @@
  * }
  */
 import { after } from 'node:test'
+import { Client } from 'pg'
 import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
@@ -167,4 +168,12 @@ function withUrl(connections: ConnectionPool, url: string | undefined): FreshDat
     close: () => connections.close(),
     [Symbol.asyncDispose]: () => connections.close(),
   }
+}
+
+/** True from PostgreSQL 17, where Holdfast sets `transaction_timeout` in each transaction. */
+export async function hasTransactionTimeout(url: string): Promise<boolean> {
+  const client = new Client(url)
+  await client.connect()
+  const text = `select from pg_settings where name = 'transaction_timeout'`
+  return (await client.query(text).finally(() => client.end())).rowCount === 1
 }

@@ -163,9 +163,15 @@ const ONE_VERSION = new RegExp(
   ].join('|'),
 )
 
-/** The files that move shards with logical replication, or create views with `security_invoker`. */
-const NEEDS_15 =
-  /moves\/(counters|dry-run|existing-service|jobs|logical|pending-work|schema-changes|streams)|deletion-to-cdc|auth\/tenant-leaks/
+/** The files that move shards with logical replication, or need `security_invoker` or `transaction_timeout`. */
+const NEEDS_15 = new RegExp(
+  [
+    'moves/(counters|dry-run|existing-service|jobs|logical|pending-work|schema-changes|streams)',
+    'deletion-to-cdc',
+    'auth/tenant-leaks',
+    'half-sent-batch',
+  ].join('|'),
+)
 
 /** The files that run on every PostgreSQL version for a push. The others do so only with `--full`. */
 const EVERY_VERSION =
