@@ -20,8 +20,11 @@ import {
 import {
   mayHaveMarks,
   readStored,
+  type Rejection,
   type Serialized,
   serialize,
+  type SerializedWork,
+  serializeWork,
   unstorable,
   validate,
 } from '../../model/serialization/index.ts'
@@ -52,15 +55,25 @@ export class StoredValues {
   readonly invalidValue = (detail: string, cause?: unknown): HoldfastError =>
     new HoldfastError(this.#code, { detail, cause })
 
+  /** Validates a value, and returns the text to store, which includes its defaults. */
   readonly serializeBounded = async (
     schema: Schema,
     value: unknown,
     what: string,
-    destination: 'stored' | 'input' = 'stored',
-  ): Promise<Serialized> => {
+  ): Promise<SerializedWork> => {
     if (typeof value === 'function')
       throw this.invalidValue(`${what} is a function. Pass the data that it returns`)
-    const result = await serialize(schema, value, destination)
+    return this.#checkSerialized(await serializeWork(schema, value, 'stored'), what)
+  }
+
+  /** Validates the input of a call, whose defaults the callee applies. */
+  readonly serializeCallInput = async (
+    schema: Schema,
+    value: unknown,
+    what: string,
+  ): Promise<Serialized> => this.#checkSerialized(await serialize(schema, value, 'input'), what)
+
+  #checkSerialized<Result extends Serialized>(result: Result | Rejection, what: string): Result {
     if (result.issues !== undefined)
       throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)
     const bytes = Buffer.byteLength(result.text ?? '')

@@ -20,7 +20,7 @@ import {
   unstorable,
   jsonOf,
   type Serialization,
-  serialize,
+  serializeWork,
 } from '../../model/serialization/index.ts'
 import type { BufferedEvent, DeliveryTime, PendingEvent } from '../context/index.ts'
 import { cancelStored } from './cancellation.ts'
@@ -178,7 +178,7 @@ function bufferEvent(
 ): BufferedEvent {
   const { name } = event
   const cancelId = due?.cancelId
-  const result = serialize(event.payload, payload, 'event')
+  const result = serializeWork(event.payload, payload, 'event')
   // The result is checked in `collect`, so that no rejection is left unhandled if the handler
   // throws first.
   if (result instanceof Promise)

@@ -26,6 +26,7 @@ import { devHooks } from '../../base/world/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import type { EdgeOperation } from '../../model/index.ts'
+import type { SerializedWork } from '../../model/serialization/index.ts'
 import {
   type Entry,
   hasEnded,
@@ -47,7 +48,6 @@ import type { CallRequest, Request, TimerRequest } from './requests.ts'
 import {
   decodeResult,
   describeProblem,
-  type EncodedInput,
   encodeInput,
   encodeResult,
   workflowValues,
@@ -111,7 +111,7 @@ export type Next =
       readonly needsOperator: boolean
     }
   | { readonly kind: 'finish'; readonly result: string }
-  | { readonly kind: 'again'; readonly input: EncodedInput; readonly wakeAtMs: number }
+  | { readonly kind: 'again'; readonly input: SerializedWork; readonly wakeAtMs: number }
 
 /** The result of planning. */
 export interface Plan {
@@ -604,7 +604,7 @@ class Planner {
     const { earliestMs, latestMs } = this.#circumstances.now
     if (sent.mayHaveEffect !== true && sent.wasRefused !== true) {
       const serialized = await this.#checked(request, () =>
-        workflowValues.serializeBounded(operation.input, inputOf(), 'its input', 'input'),
+        workflowValues.serializeCallInput(operation.input, inputOf(), 'its input'),
       )
       const sentAtMs = operation.kind === 'command' ? earliestMs : undefined
       return { input: serialized.text ?? '', sentAtMs }

@@ -4,12 +4,12 @@
  * A result is plain data, like any value without a schema. Its text is JSON in which a tag such as `{"~date": …}`
  * stands for what JSON would change. That differs from `stored-json.ts`, because version 0.2 replays the same journals.
  */
-import { isDeepStrictEqual, types } from 'node:util'
+import { types } from 'node:util'
 import { isHoldfastError } from '../../base/errors/index.ts'
 import { parseDateMs, toDate } from '../../base/world/index.ts'
 import { describeError, StoredValues } from '../../execution/background/index.ts'
 import { describeIssues, type Job, unchecked } from '../../model/index.ts'
-import { capture, isPlainObject, jsonOf, serialize } from '../../model/serialization/index.ts'
+import { capture, isPlainObject, type SerializedWork } from '../../model/serialization/index.ts'
 
 const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()
@@ -62,30 +62,9 @@ function revive(_key: string, json: unknown): unknown {
   )
 }
 
-/** The input of a cycle. */
-export interface EncodedInput {
-  readonly text: string | undefined
-  /** The text before the schema's defaults were applied. */
-  readonly passedText: string | undefined
-  readonly parsed: unknown
-}
-
-/**
- * Validates an input. It is stored with its defaults, because a default can be random. A schema that does not accept
- * its own output unchanged has to parse the original again.
- *
- * @throws HF_WORKFLOW_INVALID
- */
-export async function encodeInput(job: Job, input: unknown): Promise<EncodedInput> {
-  const { text, parsed } = await serializeBounded(
-    job.input,
-    input,
-    `the input of '${job.workflow}'`,
-  )
-  if (isDeepStrictEqual(jsonOf({ text }), parsed)) return { text, passedText: text, parsed }
-  const again = await serialize(job.input, parsed, 'stored')
-  const isStable = again.issues === undefined && isDeepStrictEqual(again.parsed, parsed)
-  return { text: isStable ? again.text : text, passedText: text, parsed }
+/** Validates the input of a cycle. @throws HF_WORKFLOW_INVALID */
+export function encodeInput(job: Job, input: unknown): Promise<SerializedWork> {
+  return serializeBounded(job.input, input, `the input of '${job.workflow}'`)
 }
 
 /** Describes an error of Holdfast's own checks without its code and its general advice. */

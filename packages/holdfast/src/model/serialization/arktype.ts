@@ -14,6 +14,7 @@ import {
   parserOf,
   scalarOf,
   type Shape,
+  toDefault,
 } from './shape.ts'
 
 /** Each property exists only for the kinds that use it. */
@@ -117,6 +118,7 @@ function readStructure({ props, index = [], undeclared, sequence }: Structure): 
       shape: shapeOf(value),
     })),
     needsKey: (key) => props.some((each) => each.key === key && distinguishesUndefined(each)),
+    defaultOf: (key) => toDefault(props.find((each) => each.key === key)?.inner.default),
     acceptsArray: true,
     isStrict: undeclared === 'reject',
   }

@@ -14,6 +14,8 @@ export {
   type Serialization,
   serialize,
   type Serialized,
+  type SerializedWork,
+  serializeWork,
   writeStored,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'

@@ -7,7 +7,8 @@
  * result instead.
  *
  * Invariants:
- *   Z1. A transform or a default takes effect exactly once: a parsed result is never parsed again.
+ *   Z1. A transform or a default takes effect exactly once: a parsed result is parsed again only if that is
+ *       known to change nothing.
  *   Z2. A field that the schema does not declare is never sent. If it cannot be removed, nothing is
  *       sent.
  *   Z3. The sender validates the JSON that the receiver will parse, in the same way.
@@ -18,7 +19,8 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import { isError } from '../../base/errors/index.ts'
 import type { Issue, Schema } from '../index.ts'
-import { andThen, type ValidationResult, validate } from './validate.ts'
+import { fillDefaults } from './defaults.ts'
+import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
@@ -89,6 +91,66 @@ export function serialize(
     if (first.issues === undefined || json.issues !== undefined) return first
     return andThen(serializeAs(schema, json.json, 'stored'), (next) => (next.issues ? first : next))
   })
+}
+
+/** A value of a job, a workflow or an event, whose `text` includes its defaults. */
+export interface SerializedWork extends Serialized {
+  /** The text without the defaults, which is the same whenever a caller passes the same value. */
+  readonly passedText: string | undefined
+}
+
+/**
+ * Like `serialize`, for a value that each attempt parses again. Its defaults are written into the text, so that all
+ * attempts and the keys get the same value even if a default is random.
+ */
+export function serializeWork(
+  schema: Schema,
+  value: unknown,
+  destination: 'stored' | 'event',
+): SerializedWork | Rejection | Promise<SerializedWork | Rejection> {
+  return andThen(serialize(schema, value, destination), (passed) => {
+    if (passed.issues !== undefined) return passed
+    const result = andThen(withDefaults(schema, passed, destination), (filled) =>
+      // Subscribers can have other schemas, so an event is never replaced by the producer's parsed result.
+      filled.issues !== undefined || destination === 'event'
+        ? filled
+        : preferParsed(schema, filled),
+    )
+    return andThen(result, (last): SerializedWork | Rejection =>
+      last.issues === undefined ? { ...last, passedText: passed.text } : last,
+    )
+  })
+}
+
+function withDefaults(
+  schema: Schema,
+  passed: Serialized,
+  destination: Destination,
+): Serialization | Promise<Serialization> {
+  const data = dataOf(schema, passed)
+  const filled = attempt(() => {
+    const all = fillDefaults(schema, data, OPTIONS[destination])
+    return Object.is(all, data) ? data : toSchemaInput(schema, all)
+  })
+  if (filled.issues !== undefined) return filled
+  if (Object.is(filled.json, data)) return passed
+  // The caller's value is valid, so it is kept if the defaults make it ambiguous.
+  return andThen(serialize(schema, filled.json, destination), (all) => (all.issues ? passed : all))
+}
+
+/**
+ * Stores the parsed result instead, if the schema accepts it unchanged. That keeps the values that no definition
+ * shows, such as a fallback, a field that a transform adds, or a default of an unknown library.
+ */
+function preferParsed(schema: Schema, given: Serialized): Serialization | Promise<Serialization> {
+  if (isDeepStrictEqual(dataOf(schema, given), given.parsed)) return given
+  return andThen(serialize(schema, given.parsed, 'stored'), (again) =>
+    again.issues === undefined && isDeepStrictEqual(again.parsed, given.parsed) ? again : given,
+  )
+}
+
+function dataOf(schema: Schema, { text }: Serialized): unknown {
+  return text === undefined ? undefined : readStored(schema, text)
 }
 
 function serializeAs(

@@ -3,10 +3,10 @@
  */
 import type { Schema } from '../index.ts'
 import { arktypeShape } from './arktype.ts'
-import { ANY, type Shape } from './shape.ts'
-import { valibotShape } from './valibot.ts'
-import { zodShape } from './zod.ts'
-import { zod3Shape } from './zod3.ts'
+import { ANY, type Default, type Shape } from './shape.ts'
+import { valibotDefault, valibotShape } from './valibot.ts'
+import { zodDefault, zodShape } from './zod.ts'
+import { zod3Default, zod3Shape } from './zod3.ts'
 
 const known = new WeakMap<Schema, Shape | undefined>()
 
@@ -23,4 +23,9 @@ export function shapeOf(schema: Schema): Shape | undefined {
       : (zodShape(schema) ?? zod3Shape(schema) ?? valibotShape(schema) ?? arktypeShape(schema))
   known.set(schema, shape)
   return shape
+}
+
+/** The default of a whole value. ArkType has defaults only for the parts of one. */
+export function defaultOf(schema: Schema): Default | undefined {
+  return zodDefault(schema) ?? zod3Default(schema) ?? valibotDefault(schema)
 }

@@ -37,6 +37,19 @@ export type Shape =
   /** The schema is chosen by the value. */
   | { readonly kind: 'dynamic'; readonly resolve: (value: unknown) => Shape }
 
+/** The value that a schema uses in place of an absent one. */
+export interface Default {
+  readonly create: () => unknown
+  /** The part of the schema that parses a given value but not the default, as with `default` in Zod 4. */
+  readonly skipped?: Parse
+}
+
+/** Describes a default that is declared as a value, or as a function that returns one. */
+export function toDefault(declared: unknown): Default | undefined {
+  if (declared === undefined) return undefined
+  return { create: () => (typeof declared === 'function' ? declared() : declared) }
+}
+
 /** An object or a record. */
 export interface ObjectShape {
   readonly kind: 'object'
@@ -48,6 +61,8 @@ export interface ObjectShape {
     readonly matches?: (key: string) => boolean
     readonly shape: LazyShape
   }[]
+  /** Returns the default of a field, if it has one. */
+  readonly defaultOf?: (key: string) => Default | undefined
   /** What a record requires of its keys. */
   readonly keys?: LazyShape | undefined
   /** True if the library also reads an array as this object. */

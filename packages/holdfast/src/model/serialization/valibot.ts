@@ -6,12 +6,14 @@ import {
   ANY,
   anyShape,
   DATE,
+  type Default,
   type LazyShape,
   memoized,
   parserOf,
   SCALAR,
   scalarOf,
   type Shape,
+  toDefault,
   withFallback,
 } from './shape.ts'
 
@@ -39,6 +41,15 @@ export function valibotShape(schema: Schema): Shape | undefined {
   const isValibot = schema['~standard'].vendor === 'valibot' && '~run' in schema
   // The vendor and `~run` identify it.
   return isValibot ? shapeOf(schema as Schema as ValibotNode)() : undefined
+}
+
+/** The default of a Valibot schema, or `undefined` if it has none or is from another library. */
+export function valibotDefault(schema: Schema | undefined): Default | undefined {
+  if (schema?.['~standard'].vendor !== 'valibot') return undefined
+  // The default of `nullable` replaces null, and not an absent value.
+  return Reflect.get(schema, 'type') === 'nullable'
+    ? undefined
+    : toDefault(Reflect.get(schema, 'default'))
 }
 
 const shapeOf: (node: ValibotNode) => LazyShape = memoized((node) => {
@@ -99,6 +110,7 @@ function readContainer(node: ValibotNode): Shape {
     fields,
     rest: rest === undefined ? [] : [{ shape: rest }],
     needsKey,
+    defaultOf: (key) => valibotDefault(node.entries[key]),
     acceptsArray: true,
     isStrict,
   }

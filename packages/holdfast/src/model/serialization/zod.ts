@@ -7,6 +7,7 @@ import {
   ANY,
   anyShape,
   DATE,
+  type Default,
   type LazyShape,
   memoized,
   parserOf,
@@ -39,6 +40,8 @@ interface Definition {
   readonly in: ZodNode
   readonly out: ZodNode
   readonly innerType?: ZodNode
+  /** A getter, which calls the default if it is a function. */
+  readonly defaultValue: unknown
   readonly getter: () => ZodNode
 }
 
@@ -46,6 +49,26 @@ interface Definition {
 export function zodShape(schema: Schema): Shape | undefined {
   // Every Zod 4 schema has `_zod`.
   return '_zod' in schema ? shapeOf(schema as ZodNode)() : undefined
+}
+
+/** The default of a Zod 4 schema, or `undefined` if it has none or is from another library. */
+export function zodDefault(schema: Schema): Default | undefined {
+  // Every Zod 4 schema has `_zod`.
+  return '_zod' in schema ? findDefault(schema as ZodNode) : undefined
+}
+
+function findDefault(node: ZodNode | undefined): Default | undefined {
+  if (node === undefined) return undefined
+  const { def } = node['_zod']
+  if (def.type === 'pipe') return findDefault(def.in)
+  if (def.innerType === undefined) return undefined
+  const create = (): unknown => def.defaultValue
+  if (def.type === 'prefault') return { create }
+  if (def.type === 'default') return { create, skipped: parserOf(def.innerType) }
+  const inner = findDefault(def.innerType)
+  if (inner === undefined || def.type !== 'optional') return inner
+  // Only the schema knows whether `optional` applies a default that it wraps.
+  return Reflect.get(parserOf(node)(undefined), 'value') === undefined ? undefined : inner
 }
 
 const shapeOf: (node: ZodNode) => LazyShape = memoized(read)
@@ -89,7 +112,7 @@ function readObject({ shape, catchall }: Definition): Shape {
   const fields = new Map(Object.entries(shape).map(([key, field]) => [key, shapeOf(field)]))
   const isStrict = catchall?.['_zod'].def.type === 'never'
   const rest = catchall === undefined || isStrict ? [] : [{ shape: shapeOf(catchall) }]
-  return { kind: 'object', fields, rest, isStrict }
+  return { kind: 'object', fields, rest, isStrict, defaultOf: (key) => findDefault(shape[key]) }
 }
 
 function readRecord({ keyType, valueType, mode }: Definition): Shape {

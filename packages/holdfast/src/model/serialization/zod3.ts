@@ -5,6 +5,7 @@ import type { Schema } from '../index.ts'
 import {
   ANY,
   DATE,
+  type Default,
   type LazyShape,
   memoized,
   parserOf,
@@ -41,6 +42,7 @@ interface Definition {
   readonly schema: ZodNode
   readonly effect: { readonly type: string }
   readonly innerType?: ZodNode
+  readonly defaultValue: () => unknown
   readonly getter: () => ZodNode
   readonly value: unknown
   readonly values: Readonly<Record<string, unknown>>
@@ -55,6 +57,31 @@ export function isZod3(schema: Schema): boolean {
 export function zod3Shape(schema: Schema): Shape | undefined {
   // Every Zod 3 schema has `_def`.
   return isZod3(schema) ? shapeOf(schema as ZodNode)() : undefined
+}
+
+/** The default of a Zod 3 schema, or `undefined` if it has none or is from another library. */
+export function zod3Default(schema: Schema): Default | undefined {
+  // Every Zod 3 schema has `_def`.
+  return isZod3(schema) ? findDefault(schema as ZodNode) : undefined
+}
+
+function findDefault(node: ZodNode | undefined): Default | undefined {
+  if (node === undefined) return undefined
+  const def = node['_def']
+  switch (def.typeName) {
+    case 'ZodDefault':
+      return { create: def.defaultValue }
+    case 'ZodOptional':
+      return undefined
+    case 'ZodEffects':
+      return def.effect.type === 'preprocess' ? undefined : findDefault(def.schema)
+    case 'ZodPipeline':
+      return findDefault(def.in)
+    case 'ZodBranded':
+      return findDefault(def.type)
+    default:
+      return findDefault(def.innerType)
+  }
 }
 
 const shapeOf: (node: ZodNode) => LazyShape = memoized(read)
@@ -124,10 +151,17 @@ function readLeaf({ typeName, coerce, value, values }: Definition): Shape {
 
 function readObject({ shape, catchall, unknownKeys }: Definition): Shape {
   const fields = new Map(Object.entries(shape()).map(([key, field]) => [key, shapeOf(field)]))
+  const defaultOf = (key: string): Default | undefined => findDefault(shape()[key])
   if (catchall['_def'].typeName !== 'ZodNever')
-    return { kind: 'object', fields, rest: [{ shape: shapeOf(catchall) }], isStrict: false }
+    return {
+      kind: 'object',
+      fields,
+      defaultOf,
+      rest: [{ shape: shapeOf(catchall) }],
+      isStrict: false,
+    }
   const rest = unknownKeys === 'passthrough' ? [{ shape: () => ANY }] : []
-  return { kind: 'object', fields, rest, isStrict: unknownKeys === 'strict' }
+  return { kind: 'object', fields, defaultOf, rest, isStrict: unknownKeys === 'strict' }
 }
 
 function preprocessed(node: ZodNode, next: ZodNode): Shape {
