@@ -37,6 +37,11 @@ export function keepalivesStatement(processId: unknown): Statement {
   return { text: KEEPALIVES_SQL, params: [String(processId)] }
 }
 
+/** True for a script that undoes `keepalivesStatement`, as the one that follows each migration does. */
+export function resetsKeepalives({ text, params }: Statement): boolean {
+  return params === undefined && /\breset all\b/i.test(text)
+}
+
 /**
  * Returns the values to assign to `transaction_timeout`, in order, when the statements begin a transaction.
  *
