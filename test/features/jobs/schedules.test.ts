@@ -3,8 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { job, service } from 'holdfast'
+import { HoldfastError, job, service } from 'holdfast'
 import { sharded } from 'holdfast/sharding'
+import { z } from 'zod'
 import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import { bucketOf } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { assignBuckets } from '../../../packages/holdfast/src/features/sharding/routing/unassigned.ts'
@@ -57,6 +58,45 @@ for (const engine of engines) {
         schedules.map(({ status }) => status),
         ['failing', 'waiting', 'waiting'],
       )
+    })
+
+    test('each job has its own defaults, which all of its attempts share', async () => {
+      const seen: string[] = []
+      const bill = job(media, database, {
+        name,
+        input: z.object({ at: z.date(), id: z.string().default(() => crypto.randomUUID()) }),
+        run: ({ input, attempt, retryAfter }) => {
+          seen.push(input.id)
+          return attempt === 1 ? retryAfter(0) : undefined
+        },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [bill] })
+      await rig.outside().schedule(bill, 'id', { ...yearly, input: { at: new Date() } })
+      for (const count of [1, 2]) {
+        await rig.db.query('update hf.job_schedule set last_slot_at = null')
+        await miss(rig)
+        await eventually(() => rig.count('completed') === count)
+      }
+      assert.deepEqual(
+        seen.map((id) => seen.indexOf(id)),
+        [0, 0, 2, 2],
+      )
+    })
+
+    test('a job that is parked with an unknown outcome does not stop its schedule', async () => {
+      const bill = job(media, database, {
+        ...defaults,
+        retry: { maxAttempts: 1 },
+        run: () =>
+          Promise.reject(new HoldfastError('HF_CIRCUIT_OPEN', { detail: 'the bank is down' })),
+      })
+      await using rig = await JobRig.open(engine, { jobs: [bill] })
+      await rig.outside().schedule(bill, 'id', yearly)
+      for (const count of [1, 2]) {
+        await rig.db.query('update hf.job_schedule set last_slot_at = null')
+        await miss(rig)
+        await eventually(() => rig.count('parked') === count)
+      }
     })
 
     test('a rollback or an invalid option stores nothing', async () => {

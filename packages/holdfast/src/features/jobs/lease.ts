@@ -70,6 +70,7 @@ const COUNT_FAILURE = `failures = $9,
 
 const FENCES = {
   lock: fencedSql(RENEW),
+  input: fencedSql('input = $8::text::json, version = $9'),
   commit: fencedSql(`${RENEW}, commits = job.commits + 1`),
   checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $8::text::json,
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
@@ -95,6 +96,7 @@ const FENCES = {
  * What a fence writes.
  *
  * - `lock` only renews the lease, and `commit` also counts the transaction.
+ * - `input` replaces the input by one that has its defaults.
  * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes and of retry time start again.
  * - `complete` ends the job with a result.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
@@ -105,6 +107,7 @@ export type FencedChange =
   | readonly [kind: 'lock' | 'commit' | 'fail']
   | readonly [kind: 'checkpoint' | 'complete', json: string | null]
   | readonly [kind: 'giveUp' | 'countFailure', error: string, failures: number, record: string]
+  | readonly [kind: 'input', json: string, version: number]
   | readonly [kind: 'extend', ms: number, error: string | null]
 
 /** Returns the statement that fences a transaction (F1, F2). */

@@ -62,7 +62,13 @@ export async function scheduleJob(
   const { cron, timeZone = 'UTC' } = options
   const selection = select(access, id)
   const slots = parseSlots(job.name, { cron, timeZone })
-  const { key, input = null } = await toRow(access, { input: options.input }, 0)
+  const { key } = await toRow(access, { input: options.input }, 0)
+  // The input is stored without its defaults, because each job gets its own (`fillInput`).
+  const { passedText: input = null } = await jobValues.serializeBounded(
+    job.input,
+    options.input,
+    'the input',
+  )
   if (Buffer.byteLength(input ?? '') > INPUT_BYTES_MAX)
     throw invalidValue(`the input of a schedule of '${job.name}' exceeds ${INPUT_BYTES_MAX} bytes`)
   const now = `select ${epochMs('clock_timestamp()')}::text as ms`

@@ -2,6 +2,7 @@
  * Checks the values that a job stores.
  */
 import { types } from 'node:util'
+import { serializeWork, toSchemaInput } from '../../model/serialization/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
 import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
@@ -49,6 +50,27 @@ export async function decodeValue(
   if (text === null && part !== 'input') return undefined
   if (schema === undefined) throw invalidValue(`this release has no schema for ${what}`)
   return parseStored(schema, job, text, version, what)
+}
+
+/**
+ * Adds the defaults to the input that a job has copied from its schedule. Returns JSON text in the current version,
+ * or `undefined` if no default is missing.
+ */
+export async function fillInput(
+  job: Job,
+  stored: string | null,
+  version: number,
+): Promise<string | undefined> {
+  const data = jobValues.upcastStored(
+    job.input,
+    job,
+    stored,
+    version,
+    `the stored input of '${job.name}'`,
+  )
+  const filled = await serializeWork(job.input, toSchemaInput(job.input, data), 'stored')
+  // `decodeValue` reports an invalid input.
+  return filled.issues !== undefined || filled.text === filled.passedText ? undefined : filled.text
 }
 
 /** Returns a progress as JSON text. */
