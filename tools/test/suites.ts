@@ -124,8 +124,11 @@ function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     const needsServer = !needs.has('engines') && (needs.has('postgres') || others.length > 0)
     const isSlow = needs.has('simulator') || needs.has('child-process') || SLOW.includes(file)
     if (isChaos || needsServer || suite !== (isSlow ? 'sim' : 'unit')) return []
+    // Virtual time never waits, although a timing from a busy machine suggests so. Each further process would have to
+    // start and optimize its own PGlite instances.
+    const load = needs.has('simulator') ? { isMostlyWaiting: false } : {}
     // To the tests, both suites are the same: they have PGlite and no servers.
-    return [{ ...job, env: { TEST_SUITE: 'unit' }, servers: [] }]
+    return [{ ...job, ...load, env: { TEST_SUITE: 'unit' }, servers: [] }]
   }
   if (!needs.has('postgres') && !needs.has('engines')) {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []

@@ -45,7 +45,7 @@ export function schedule(jobs: readonly Job[], timings: readonly Timing[]): read
   return jobs
     .map((job) => {
       const { wallMs, cpuMs } = known.get(job.label) ?? unknown
-      return { ...job, wallMs, isMostlyWaiting: cpuMs < wallMs / 2 }
+      return { ...job, wallMs, isMostlyWaiting: job.isMostlyWaiting ?? cpuMs < wallMs / 2 }
     })
     .toSorted(
       (a, b) => Number(b.isMostlyWaiting) - Number(a.isMostlyWaiting) || b.wallMs - a.wallMs,
