@@ -9,6 +9,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { NODE_FLAGS } from '../support/node-options.ts'
 
 /** Large enough for the market's fresh databases. */
 const DISK_MEGABYTES = 260
@@ -44,11 +45,12 @@ interface Observations {
 /** Runs a program from this folder with a tmpfs mounted, and returns the JSON that it printed. */
 async function runOnSmallDisk(program: string): Promise<Observations> {
   const disk = await mkdtemp(join(tmpdir(), 'holdfast-disk-'))
-  const script = `mount -t tmpfs -o size=${DISK_MEGABYTES}m tmpfs "$1" && exec "$2" --conditions=holdfast-src "$3" "$1"`
+  const script = `mount -t tmpfs -o size=${DISK_MEGABYTES}m tmpfs "$1" && shift && exec "$@"`
   const namespace =
     process.getuid?.() === 0 ? ['--mount'] : ['--user', '--map-root-user', '--mount']
   const path = join(import.meta.dirname, program)
-  const args = [...namespace, 'sh', '-c', script, 'sh', disk, process.execPath, path]
+  const command = [process.execPath, ...NODE_FLAGS, path, disk]
+  const args = [...namespace, 'sh', '-c', script, 'sh', disk, ...command]
   const child = spawn('unshare', args, { stdio: ['ignore', 'pipe', 'inherit'] })
   let printed = ''
   child.stdout.on('data', (chunk: Buffer) => (printed += chunk.toString()))

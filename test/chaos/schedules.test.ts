@@ -13,6 +13,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { yearly } from '../features/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { ALL_FEATURES } from '../support/all-features.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 
 test(
   'each slot commits once although processes are killed and paused during runs',
@@ -25,7 +26,7 @@ test(
     for (const each of yearly.services)
       await migrate(database, await readMigrations(each), ALL_FEATURES)
     const start = (name: string) => {
-      const args = ['--conditions=holdfast-src', 'test/chaos/schedule-process.ts', url, name]
+      const args = [...NODE_FLAGS, 'test/chaos/schedule-process.ts', url, name]
       const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] })
       t.after(() => child.kill('SIGKILL'))
       return child

@@ -8,6 +8,7 @@ import { startPostgres } from '../support/postgres-server.ts'
 import type { ReadRows } from './checks.ts'
 import { type Environment, issuer } from './clients.ts'
 import type { Release } from './contracts.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 
 /** The public port, and an internal port for each service. */
 export const PORTS = 4
@@ -48,7 +49,7 @@ export class Instance {
   async start(release: Release, { checkout = '.', execArgv = [] }: Build = {}): Promise<void> {
     const { script = `${checkout}/test/combined/process.ts`, log } = this.#options
     const child = fork(script, [String(release)], {
-      execArgv: ['--conditions=holdfast-src', '--expose-gc', ...execArgv],
+      execArgv: [...NODE_FLAGS, '--expose-gc', ...execArgv],
       env: { ...process.env, ...this.#environment },
       stdio: ['ignore', log ?? 'ignore', log ?? 'inherit', 'ipc'],
     })

@@ -16,6 +16,7 @@ import { freePorts } from '../support/free-ports.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { marketIssuer, staffToken } from '../support/market-tokens.ts'
 import { promtool, startPrometheus } from '../support/prometheus-server.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 
 const Dashboard = z.object({
   panels: z.array(z.object({ targets: z.array(z.object({ expr: z.string() })).default([]) })),
@@ -25,14 +26,10 @@ test('promtool accepts the metrics and rules, and every dashboard query returns 
   await using stack = new AsyncDisposableStack()
   const { path } = stack.use(await mkdtempDisposable(join(tmpdir(), 'holdfast-metrics-')))
   const port = await freePorts(2)
-  const provider = spawn(
-    process.execPath,
-    ['--conditions=holdfast-src', 'test/support/provider/main.ts'],
-    {
-      env: { PORT: String(port + 1), HOLDFAST_DIR: path },
-      stdio: 'ignore',
-    },
-  )
+  const provider = spawn(process.execPath, [...NODE_FLAGS, 'test/support/provider/main.ts'], {
+    env: { PORT: String(port + 1), HOLDFAST_DIR: path },
+    stdio: 'ignore',
+  })
   stack.defer(() => void provider.kill('SIGKILL'))
   const environment = {
     ...marketIssuer.environment,

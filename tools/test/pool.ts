@@ -8,7 +8,7 @@
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { NODE_FLAGS } from '../../test/support/node-options.ts'
+import { NODE_FLAGS, OPTIMIZING_NODE_FLAGS } from '../../test/support/node-options.ts'
 
 /** One run of one file. */
 export interface Job {
@@ -89,8 +89,10 @@ function runProcess(
   report: (result: Result) => void,
 ): Promise<void> {
   const reporter = new URL('./reporter.ts', import.meta.url)
+  // The suites without servers run all their SQL on PGlite.
+  const flags = first.env['TEST_SUITE'] === 'unit' ? OPTIMIZING_NODE_FLAGS : NODE_FLAGS
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
-    execArgv: [...NODE_FLAGS, `--test-reporter=${reporter.href}`],
+    execArgv: [...flags, `--test-reporter=${reporter.href}`],
     // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.
     env: { NODE_COMPILE_CACHE, ...process.env, ...first.env, NODE_TEST_CONTEXT: undefined },
   })

@@ -4,6 +4,10 @@ import { describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 // Because it is imported here, its `after` hook, which stops the shared databases, runs after the last file.
 import { cleanUpFile } from '../../test/support/databases.ts'
+import { NODE_FLAGS } from '../../test/support/node-options.ts'
+
+// The processes that a test forks inherit these flags, and are too short-lived for `OPTIMIZING_NODE_FLAGS`.
+process.execArgv = [...NODE_FLAGS]
 
 // The enclosing test keeps Node from running the top-level `after` hooks between two files.
 test('files', async () => {

@@ -23,6 +23,7 @@ import { project } from '../../support/sim-project.ts'
 import { noRows, noServices, statementScenario } from '../../support/sim-statements.ts'
 import { simulateSchedule } from '../isolation/simulate-schedule.ts'
 import { createNotes, notes } from './rehearsed/system.ts'
+import { NODE_FLAGS } from '../../support/node-options.ts'
 
 selectSimulatorPrograms()
 
@@ -204,16 +205,7 @@ export const scenario = {
   const folder = fileURLToPath(files.url('tmp'))
   mkdirSync(folder)
   chmodSync(fileURLToPath(files.url('.')), 0o755)
-  const args = [
-    '--conditions=holdfast-src',
-    MAIN,
-    'sim',
-    'app.sim.js',
-    '--seeds',
-    '1',
-    '--database',
-    'postgres',
-  ]
+  const args = [...NODE_FLAGS, MAIN, 'sim', 'app.sim.js', '--seeds', '1', '--database', 'postgres']
   const env = { ...process.env, TMPDIR: folder, NODE_DISABLE_COMPILE_CACHE: '1' }
   // A backend's working directory is its server's folder.
   const listProcesses = (): string =>

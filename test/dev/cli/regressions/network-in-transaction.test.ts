@@ -15,6 +15,7 @@ import { freshPostgresUrl } from '../../../support/databases.ts'
 import { freePorts } from '../../../support/free-ports.ts'
 import { curl } from '../../../support/outside-clients.ts'
 import { markedLine } from '../../sim/regressions/failing-handler-passes-sim/lines.ts'
+import { NODE_FLAGS } from '../../../support/node-options.ts'
 
 const IN_TRANSACTION = [
   'fetches',
@@ -51,7 +52,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
     'test/dev/sim/regressions/failing-handler-passes-sim',
     '--json',
   ]
-  const dev = spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
+  const dev = spawn(process.execPath, [...NODE_FLAGS, ...args], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],
   })

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, defaults, eventually, WorkflowRig, trips } from '../rig.ts'
+import { NODE_FLAGS } from '../../../support/node-options.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
@@ -41,7 +42,7 @@ test('a run that kills its process is parked, and those that were claimed with i
   let crashes = 0
   for (; crashes < 8; crashes += 1) {
     const child = fork(new URL('./crashing-instance.ts', import.meta.url), [rig.url ?? ''], {
-      execArgv: ['--conditions=holdfast-src'],
+      execArgv: [...NODE_FLAGS],
     })
     t.after(() => child.kill('SIGKILL'))
     await eventually(async () => child.signalCode !== null || isSettled())
