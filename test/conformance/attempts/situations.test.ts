@@ -102,7 +102,8 @@ for (const kind of KINDS)
       await rig.assertState({ status: 'failed', starts, failures: 2 })
       assert.equal(rig.errors.length, starts)
       const { history } = await rig.read()
-      assert.equal(history.length, starts)
+      // A first delivery is answered after a second, so the sender never learns how that handler has ended.
+      assert.equal(history.length, kind === 'event handler' ? 2 : starts)
       assert.match(history[0]?.message ?? '', /`timeout`|enqueue a job for longer work/)
     })
 

@@ -68,7 +68,7 @@ export class Endings {
 export function notReturnedError(): HoldfastError {
   return new HoldfastError('HF_ENDING_NOT_RETURNED', {
     detail:
-      'it must return the value of `complete`, `fail` or `retryAfter`, as in `return fail(reason)`',
+      'it must return the value of `complete`, `fail` or `retryAfter`, as in `return complete(...)`',
   })
 }
 
