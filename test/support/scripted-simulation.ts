@@ -5,17 +5,20 @@ import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HoldfastError, type System } from 'holdfast'
+import { createServiceHost, type ServiceSnapshot, type TelemetryEvent } from 'holdfast/internal'
 import type { SimulateOptions, WorkloadContext } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import {
   createConnectionPool,
   type DatabaseServer,
 } from '../../packages/dev/src/sim/database/server.ts'
-import { runAs } from '../../packages/dev/src/sim/kernel/current-process.ts'
-import type { Process } from '../../packages/dev/src/sim/kernel/process.ts'
+import { never, runAs } from '../../packages/dev/src/sim/kernel/current-process.ts'
+import type { Process, ProcessMain } from '../../packages/dev/src/sim/kernel/process.ts'
 import type { RunControls } from '../../packages/dev/src/sim/run/driver.ts'
 import { simulateEach } from '../../packages/dev/src/sim/run/simulate.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { type WorkerDeclarations, workerSystem } from '../../packages/holdfast/src/model/index.ts'
+import { toEventRecord } from '../../packages/holdfast/src/telemetry/event-log.ts'
 
 /** What a script can do. Node's timers use virtual time in it. */
 export class ScriptedCluster {
@@ -23,6 +26,8 @@ export class ScriptedCluster {
   readonly server: DatabaseServer
   /** The script's own connections. */
   readonly db: Database
+  /** What the processes have reported at the level `error`, as JSON. */
+  readonly errors: string[] = []
   readonly #cluster: RunControls['cluster']
 
   constructor({ cluster }: RunControls, workload: WorkloadContext) {
@@ -50,6 +55,44 @@ export class ScriptedCluster {
   async start(index: number): Promise<void> {
     this.instance(index).start()
     while (this.#findRunning(index) === undefined) await sleep(100)
+  }
+
+  /** Starts another program on the service's database, as `startWorker` does. */
+  async startWorker(declarations: WorkerDeclarations): Promise<{ drain(): Promise<void> }> {
+    const system = workerSystem(declarations)
+    const name = `program-${this.#cluster.processes.length}`
+    let drain: (() => Promise<void>) | undefined
+    const main: ProcessMain = async (incarnation) => {
+      const host = createServiceHost({
+        system,
+        service: system.services[0] ?? assert.fail(),
+        world: incarnation.world,
+        connections: createConnectionPool(this.server, incarnation),
+        migrations: [],
+        resolve: this.#cluster.resolve,
+        onTelemetry: this.#cluster.createTelemetryListener(name),
+      })
+      await host.start()
+      drain = () => runAs(incarnation, () => host.drain())
+      await never()
+    }
+    const process = this.#cluster.addProcess(name, main, { isFramework: true })
+    const isStarting = (): boolean => drain === undefined && process.alive !== undefined
+    process.start()
+    do await sleep(100)
+    while (isStarting())
+    assert.ok(drain, `${name} did not start: ${process.lastExitReason}`)
+    return { drain }
+  }
+
+  inspect(index: number): Promise<ServiceSnapshot> {
+    const running = this.#findRunning(index) ?? assert.fail(`instance ${index} is not running`)
+    return runAs(running.incarnation, () => running.inspect())
+  }
+
+  onTelemetry(event: TelemetryEvent): void {
+    const record = toEventRecord(event, 0)
+    if (record.level === 'error') this.errors.push(JSON.stringify(record))
   }
 
   /** Breaks all connections, and refuses new ones until `during` has finished. */
@@ -81,6 +124,7 @@ export async function runScript(
   script: (cluster: ScriptedCluster) => Promise<void>,
 ): Promise<void> {
   let controls: RunControls | undefined
+  let cluster: ScriptedCluster | undefined
   let finished: Promise<void> | undefined
   const [result] = await simulateEach(system, {
     seeds: 1,
@@ -90,10 +134,12 @@ export async function runScript(
     connectionsMax: 100,
     driver: (run) => {
       controls = run
-      return { intercept: (_, inner) => inner, onTelemetry: () => {} }
+      return { intercept: (_, inner) => inner, onTelemetry: (event) => cluster?.onTelemetry(event) }
     },
-    workload: (workload) =>
-      (finished = script(new ScriptedCluster(controls ?? assert.fail(), workload))),
+    workload: (workload) => {
+      cluster = new ScriptedCluster(controls ?? assert.fail(), workload)
+      return (finished = script(cluster))
+    },
   })
   // The script's own error has a stack and a diff.
   if (result?.violations[0]?.kind === 'workload-error') await finished

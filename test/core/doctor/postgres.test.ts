@@ -75,6 +75,7 @@ test('a healthy deployment passes every check', async () => {
     'long-transactions pass',
     'migrations pass',
     'node-version pass',
+    'orphaned-work pass',
     'pooler pass',
     'postgres-version pass',
     'privileges pass',

@@ -9,6 +9,8 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { Maintenance } from '../../../packages/holdfast/src/events/relay/maintenance.ts'
+import { eventOrphans } from '../../../packages/holdfast/src/events/index.ts'
+import { findOrphanedWork } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   eventDatabase,
@@ -113,32 +115,31 @@ test('P4: a round continues past its limit while the ranges have many expired ro
   assert.deepEqual([await purgeRanges(10), await purgeRanges(5_000)], [1_000, 3_000])
 })
 
-test('orphaned events are reported with their edge and count', async () => {
+test('due events are orphaned unless this release or a live instance declares their subscription', async () => {
   await database.query(
-    `insert into hf.outbox (edge, partition, id, payload, created_at)
-     select edge, n % 4, n, '{}', clock_timestamp() - interval '1 hour' * hours
-     from generate_series(1, 3) as n, (values ('orders>inventory', 2), ('orders>stock', 2),
+    `insert into hf.subscription (edge, event, declared_at) values ('orders>canary', 'orders.placed', 'infinity'),
+       ('orders>inventory', 'orders.gone', '-infinity'), ('orders>stock', 'orders.placed', '-infinity')`,
+  )
+  await database.query(
+    `insert into hf.outbox (edge, partition, id, payload, headers, created_at)
+     select edge, n % 4, n, '{}', '{"event":"orders.placed"}', clock_timestamp() - interval '1 hour' * hours
+     from generate_series(1, 3) as n, (values ('orders>inventory', 2), ('orders>stock', 2), ('orders>canary', 2),
        ('aaa>mail', 1), ('zzz>mail', 0)) as old(edge, hours)`,
   )
-  const world = manualWorld()
-  const { system, orders: service } = eventSystem()
-  const reported: string[] = []
-  const maintenance = new Maintenance(createTestContext({ system, service }, { world, database }), {
-    onError: (error) => reported.push(String(error)),
-    onIncomingEvents: () => {},
-  })
+  await database.query(
+    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, key, status, payload, headers, enqueued_at)
+     select 'orders>inventory', '', gen_random_uuid(), type, '', type, 'failed', '{}', '{}', now() - interval '1 hour'
+     from unnest(array['orders.placed', 'orders.gone']) as type`,
+  )
 
-  maintenance.start()
-  world.advance(1_200_000)
-  await until(world, () => reported.length >= 2)
-  await maintenance.stop()
+  const orphans = await findOrphanedWork(database, [eventOrphans(eventSystem().system)])
 
-  const matches = reported.map((each) => /^HoldfastError: (.+?): .+: (.+?), the oldest/.exec(each))
   assert.deepEqual(
-    matches.map((each) => each?.slice(1)),
+    orphans.map(({ detail }) => /subscription of (.+) due/.exec(detail)?.[1]),
     [
-      ['aaa>mail', '3 events are pending'],
-      ['orders>stock', '3 events are pending'],
+      "'aaa>mail' to orders.placed (3",
+      "'orders>inventory' to orders.gone (1",
+      "'orders>stock' to orders.placed (3",
     ],
   )
 })

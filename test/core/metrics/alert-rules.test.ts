@@ -130,7 +130,7 @@ for (const { name, stepMinutes, steps, at, alerts, ...scenario } of scenarios) {
   })
 }
 
-test('dead letters, stuck events, and waiting, stuck or parked jobs open a ticket, once for all instances', async () => {
+test('dead letters and waiting, stuck, parked or orphaned work open a ticket, once for all instances', async () => {
   const labels = { system: 'notebook', service: 'notes' }
   const dead = select('deadLetters', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
   const lag = select('outboxLag', { ...labels, edge: 'notes>archive', event: 'notes.saved' })
@@ -141,6 +141,10 @@ test('dead letters, stuck events, and waiting, stuck or parked jobs open a ticke
     {
       series: onInstance(select('stuckJobs', { ...labels, job: 'index' }), instance),
       values: '0 0 1x12 0x5',
+    },
+    {
+      series: onInstance(select('orphanedWork', { ...labels, queue: 'index' }), instance),
+      values: '0 0 1x12 stale',
     },
     { series: onInstance(parked, instance), values: '0 0 1x12 0x5' },
     { series: onInstance(dead, instance), values: '0 0 2x12 0x5' },
@@ -155,6 +159,7 @@ test('dead letters, stuck events, and waiting, stuck or parked jobs open a ticke
       'HoldfastJobsParked',
       'HoldfastJobsStuck',
       'HoldfastJobsWaiting',
+      'HoldfastWorkOrphaned',
     ],
     '15m': [],
   }

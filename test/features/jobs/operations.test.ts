@@ -76,17 +76,12 @@ for (const engine of engines) {
     const jobs = await measureQueues(rig.db, 'job', [encode], 60_000)
 
     assert.deepEqual(
-      jobs.map((each) => [
-        each.name,
-        each.isDeclared,
-        each.ready,
-        Math.round(each.ageMs / 86_400_000),
-      ]),
+      jobs.map((each) => [each.name, each.ready, Math.round(each.ageMs / 86_400_000)]),
       [
-        ['encode', true, 0, 0],
-        ['old', false, 1_000, 1],
-        ['overdue', false, 0, 2],
-        ['planned', false, 0, 0],
+        ['encode', 0, 0],
+        ['old', 1_000, 1],
+        ['overdue', 0, 2],
+        ['planned', 0, 0],
       ],
     )
   })

@@ -28,12 +28,12 @@ const QUEUE_COLUMNS: readonly Column<JobQueue>[] = [
   {
     title: 'Queue',
     style: 'wrap',
-    cell: ({ service, job, isDeclared, lastError }) => (
+    cell: ({ service, job, isOrphaned, lastError }) => (
       <>
         <a class="row-link" href={pageUrl('jobs', { service, name: job })}>
           {job}
         </a>{' '}
-        {!isDeclared && <Badge tone="warn">Not in this release</Badge>}
+        {isOrphaned && <Badge tone="warn">No worker</Badge>}
         {lastError !== null && <div class="text-bad truncate">{lastError}</div>}
       </>
     ),

@@ -648,7 +648,10 @@ export interface ShardMove {
 // Jobs
 
 /** The jobs with one name. From 1,000 on, a count is a lower bound. */
-export type JobQueue = Measured<'jobs'>
+export type JobQueue = Measured<'jobs'> & {
+  /** True if jobs are due that no live worker declares. */
+  readonly isOrphaned: boolean
+}
 
 /** Selects jobs in one queue. */
 export interface JobSelection {

@@ -36,7 +36,14 @@ export function holdsRuns({ job }: { readonly job: string }): boolean {
 /** Returns the queues of all services. One that declares no jobs can still have stored ones. */
 export async function listQueues(sources: Sources): Promise<Routes['GET /api/queues']['response']> {
   const { collect, unavailable } = await readDatabases(sources, () => true)
-  return { queues: collect(({ jobs }) => jobs?.filter((each) => !holdsRuns(each))), unavailable }
+  const queues = collect(({ jobs, orphaned = [] }) =>
+    jobs
+      ?.filter((each) => !holdsRuns(each))
+      .map((each) =>
+        Object.assign({ isOrphaned: orphaned.some(({ name }) => name === each.job) }, each),
+      ),
+  )
+  return { queues, unavailable }
 }
 
 /** Returns the latest result of each reconciliation. */

@@ -30,6 +30,7 @@ export function generateAlertRules(system: System): string {
     operations: [
       ...operationAlerts(system.name),
       ...jobAlerts(system.name),
+      orphanAlert(system.name),
       ...reconciliationAlerts(system),
       ...(system.services.some(({ db }) => db.sharding) ? [moveAlert(system.name)] : []),
     ],
@@ -168,6 +169,21 @@ function jobAlerts(system: string): readonly Rule[] {
       },
     },
   ]
+}
+
+function orphanAlert(system: string): Rule {
+  return {
+    alert: 'HoldfastWorkOrphaned',
+    expr: `${aggregate('max', ['system', 'service', 'queue'], select('orphanedWork', { system }))} > 0`,
+    for: '5m',
+    labels: { severity: 'ticket' },
+    annotations: {
+      summary: `The due work of {{ $labels.${prometheusLabel('queue')} }} has no worker`,
+      description:
+        'No live worker declares its name or its version. Run `holdfast doctor` to see how to fix it.',
+      runbook: runbook('work-is-orphaned'),
+    },
+  }
 }
 
 /** Returns a template that names the command which lists the jobs or the runs of an alert. */

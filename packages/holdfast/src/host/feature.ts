@@ -4,8 +4,9 @@
  * It is internal, and every member has a caller. `features/index.ts` lists the implementations.
  */
 import type { ConnectionPool, FeatureTables, MigrateResult, Migration } from '../db/index.ts'
-import type { BackgroundWorker, DueWork } from '../execution/background/index.ts'
+import type { BackgroundWorker, DueWork, Heartbeat } from '../execution/background/index.ts'
 import type { ReplicaRouter, ServiceContext, ServiceHooks } from '../execution/context/index.ts'
+import type { OrphanSource } from '../execution/work/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Service } from '../model/index.ts'
@@ -39,6 +40,8 @@ export interface Feature {
   readonly afterRestoreSql?: string
   /** Tells the simulator when the work in its tables is due. */
   readonly dueWork?: DueWork | readonly DueWork[]
+  /** A timestamp that a live process keeps renewing. The simulator advances it when it skips time. */
+  readonly heartbeat?: Heartbeat
   /** Its operator actions by name, such as `workflows.retry` (`admin/registry.ts`). */
   readonly operations?: Readonly<Record<string, AdminOperation>>
   overrideTargets?(service: Service): readonly Target[]
@@ -69,6 +72,8 @@ export interface FeatureUsage {
  */
 export interface FeatureInstance {
   readonly hooks?: ServiceHooks
+  /** Finds its due work that no live worker declares. */
+  readonly orphans?: OrphanSource
   /** Runs after the migrations. An error prevents the service from starting. */
   afterMigrations?(migrated: MigrateResult): Promise<void>
   /** Creates the worker for this database. A sharded service has one on each shard. */

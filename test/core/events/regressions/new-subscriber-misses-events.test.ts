@@ -10,12 +10,14 @@ import {
 } from '../../../../packages/holdfast/src/execution/outbox/index.ts'
 import {
   listDeadLetters,
+  eventOrphans,
   purgeOrphanedEvents,
 } from '../../../../packages/holdfast/src/events/index.ts'
 import { nodeClock, nodeTimers } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { writeEvents } from '../../../../packages/holdfast/src/execution/outbox/writer.ts'
 import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
+import { findOrphanedWork } from '../../../../packages/holdfast/src/execution/work/index.ts'
 import { Deployment, eventually, release } from '../../../support/releases.ts'
 
 const none = release()
@@ -204,16 +206,15 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await (await shop.start('orders', placed)).drain()
     await shop.orders.query(`update hf.subscription set declared_at = now() - interval '1 day'`)
 
-    const old = await shop.start('orders', none)
+    await shop.start('orders', none)
     await shop.emit(none, 'placed', 1)
-    await eventually(async () => (await old.health.readiness()).relay !== undefined)
-    const { relay } = await old.health.readiness()
+    await shop.orders.query(`update hf.outbox set created_at = now() - interval '1 minute'`)
+    const [orphan] = await findOrphanedWork(shop.orders, [eventOrphans(none)])
     await shop.start('orders', placed)
     await shop.emit(placed, 'placed', 2)
     await shop.drained()
 
-    assert.equal(relay?.status, 'degraded')
-    assert.match(relay.problems[0]?.reason ?? '', /orders\.placed.*purge 'orders>ledger'/)
+    assert.match(orphan?.fix ?? '', /orders\.placed.*purge 'orders>ledger'/)
     assert.deepEqual(await shop.seen(), [1, 2])
   })
 

@@ -107,6 +107,7 @@ export interface ClusterOptions extends InstrumentOptions {
 export interface Stoppable {
   stop(): Promise<void>
   stats(): HostStats
+  readonly inspect: ServiceHost['inspect']
 }
 
 /** A running service together with its incarnation. */
@@ -122,6 +123,8 @@ export interface Cluster {
   readonly stubs: readonly Process[]
   /** Every process created so far, including the client. */
   readonly processes: readonly Process[]
+  /** Adds a process without starting it. */
+  readonly addProcess: ClusterBuilder['addProcess']
   /** Starts the client process, which runs `work` once. */
   startClient(work: (incarnation: Incarnation) => Promise<void>): Process
   /** Describes each service or stub that is currently unavailable, with the reason. */
@@ -184,6 +187,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
     services,
     stubs,
     processes,
+    addProcess,
     startClient: (work) => {
       const process = addProcess('client', work)
       process.start()
@@ -475,7 +479,7 @@ function createServiceMain(
       await host.drain()
       await listener.close()
     }
-    started.set(incarnation, { stop, stats: () => host.stats() })
+    started.set(incarnation, { stop, stats: () => host.stats(), inspect: () => host.inspect() })
     await never()
   }
 }

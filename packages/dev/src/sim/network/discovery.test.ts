@@ -29,6 +29,7 @@ test('a pending discovery lookup is not reported as a leak at shutdown', async (
     incarnation: page,
     stop: async () => {},
     stats: () => ({ inFlight: 0, permits: [] }),
+    inspect: () => assert.fail(),
   }
   const stopping = new ShutdownCheck([running], { scheduler, network, servers: new Map() })
   await scheduler.run({ untilUs: 0, isDone: () => false, afterEvent: () => undefined })

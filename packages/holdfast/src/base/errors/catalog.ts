@@ -446,11 +446,11 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the consumer did not acknowledge the event',
     fix: 'Check that the consumer is running. The event is kept and retried.',
   },
-  HF_EVENT_ORPHANED: {
+  HF_WORK_ORPHANED: {
     effect: 'none',
     status: 500,
-    title: 'the outbox has events for an undeclared subscriber',
-    fix: 'Declare the subscriber under its old name until the events are delivered, or discard them with `holdfast dead-letters purge`.',
+    title: 'due work has no worker',
+    fix: 'Start a worker that declares the name and the version, or discard the work as the message describes.',
   },
   HF_BROKER_UNAVAILABLE: {
     effect: 'unknown',

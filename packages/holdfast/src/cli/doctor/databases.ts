@@ -34,6 +34,7 @@ import {
 import { checkBudget, type Demand, readLimits } from './connection-budget.ts'
 import { checkExposure } from './exposure.ts'
 import { checkInbox } from './inbox.ts'
+import { checkOrphanedWork } from './orphaned-work.ts'
 import { readRow } from './read-rows.ts'
 import {
   checkClock,
@@ -169,6 +170,7 @@ async function checkServer(
     run('exposure', () => checkExposure(database, service)),
     run('inbox', () => checkInbox(database, service)),
   ])
+  results.push(await run('orphaned-work', () => checkOrphanedWork(database, service, system)))
   results.push(...(await checkWorkflows(database, service)))
   const { tenancy } = service
   if (tenancy !== undefined)

@@ -1,6 +1,6 @@
 /**
- * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, resumes
- * delivery of leftover waiting events, and reports orphaned events.
+ * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, and resumes
+ * delivery of leftover waiting events.
  *
  * Invariants:
  *   P1. No error stops maintenance. The next round picks up any unfinished work.
@@ -10,14 +10,11 @@
  *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
  *       rate of writes.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { EventEdge } from '../../model/index.ts'
 import { purgeQuotas } from '../../db/index.ts'
 import { purgeCancelable } from '../../execution/outbox/index.ts'
 import { randomInteger } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
-import { findOrphanedEvents } from '../dead-letters/orphaned.ts'
 import { BackgroundLoop } from '../../execution/background/index.ts'
 
 /**
@@ -80,22 +77,14 @@ export class Maintenance {
     return ROUND_INTERVAL_MS_MIN * (1 + this.#serviceContext.world.random.float())
   }
 
-  /** Finds events that are incoming or orphaned. */
   async #checkLeftoverRows(): Promise<void> {
     const { database, service, system } = this.#serviceContext
-    const isIncoming = ({ source, target }: EventEdge): boolean =>
-      target === service.name && source !== target
-    const incoming = system.eventEdges.filter(isIncoming)
-    const eventEdges = system.eventEdges.filter((each) => !isIncoming(each))
-    for (const { edge, events, oldestMs } of await findOrphanedEvents(database, { eventEdges })) {
-      if (incoming.some(({ name }) => name === edge)) {
-        this.#onIncomingEvents()
-        continue
-      }
-      const summary = `${events} events are pending, the oldest for ${Math.round(oldestMs / 1_000)} s`
-      const detail = `${summary}. Run \`holdfast dead-letters list\` to see how to resolve this`
-      this.#onError(new HoldfastError('HF_EVENT_ORPHANED', { edge, detail }))
-    }
+    const incoming = system.eventEdges
+      .filter(({ source, target }) => target === service.name && source !== target)
+      .map(({ name }) => name)
+    if (incoming.length === 0) return
+    const text = 'select from hf.waiting_event where name = any($1::text[]) limit 1'
+    if ((await database.query(text, [incoming])).rows.length > 0) this.#onIncomingEvents()
   }
 
   async #purgeExpiredRows(): Promise<void> {

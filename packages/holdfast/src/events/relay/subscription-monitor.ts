@@ -11,17 +11,14 @@ import { Deadline } from '../../base/time/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { redrive } from '../dead-letters/dead-letters.ts'
 import {
-  ABANDONED_MS,
   declaredRoutes,
-  HEARTBEAT_MS,
   isProducer,
   readSubscriptions,
   type Route,
   tryActivate,
-  undeclaredFix,
   subtractRoutes,
 } from '../../execution/outbox/index.ts'
-import type { RelayProblem } from '../delivery/health.ts'
+import { ABANDONED_MS, HEARTBEAT_MS } from '../../execution/work/index.ts'
 
 const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }
 
@@ -43,14 +40,6 @@ export class SubscriptionMonitor {
   /** True if the subscription was abandoned at the last heartbeat. */
   isAbandoned(edge: string, event: string): boolean {
     return this.#abandoned.some((each) => each.edge === edge && each.event === event)
-  }
-
-  /** One problem for each abandoned subscription. */
-  problems(): readonly RelayProblem[] {
-    return this.#abandoned.map(({ edge, event }) => ({
-      subject: edge,
-      reason: `HF_EVENT_ORPHANED: no running instance declares the subscription to ${event}. ${undeclaredFix(edge)}`,
-    }))
   }
 
   /** The time until `refresh` has something to do, in milliseconds. */

@@ -6,7 +6,7 @@ export { BackgroundLoop, type StepResult } from './background-loop.ts'
 export { type BackgroundOperation, startBackgroundOperation } from './background-operation.ts'
 export { type BackgroundWorker, combineWorkers } from './background-worker.ts'
 export { type DueAt, IdleBackoff } from './idle-backoff.ts'
-export { CORE_HEARTBEATS, type DueWork } from './stored-work.ts'
+export { CORE_HEARTBEATS, type DueWork, type Heartbeat } from './stored-work.ts'
 export {
   describeError,
   replaceUnstorable,

@@ -34,17 +34,14 @@ export {
 export { eventWork, selectUndelivered } from './simulator-sql.ts'
 export type { OutboxHeaders, StoredEvent } from './stored-event.ts'
 export {
-  ABANDONED_MS,
   activateSubscriptions,
   type ActiveSubscription,
   declaredRoutes,
-  HEARTBEAT_MS,
   isProducer,
   readSubscriptions,
   retireSubscriptions,
   type Route,
   tryActivate,
-  undeclaredFix,
   subtractRoutes,
 } from './subscriptions.ts'
 export {

@@ -26,6 +26,7 @@ import type { System } from '../../model/index.ts'
 import type { Database, Statement } from '../../db/index.ts'
 import { sleep, type World } from '../../base/world/index.ts'
 import type { ServiceContext } from '../context/index.ts'
+import { ABANDONED_MS } from '../work/index.ts'
 
 /** An event type and an edge that carries it. */
 export interface Route {
@@ -40,12 +41,6 @@ export interface ActiveSubscription extends Route {
   /** True if no instance that declares it has sent a heartbeat for `ABANDONED_MS`. */
   readonly isAbandoned: boolean
 }
-
-/** The interval at which an instance confirms the subscriptions that it declares. */
-export const HEARTBEAT_MS = 10_000
-
-/** A subscription is abandoned after three missed heartbeats. */
-export const ABANDONED_MS: number = 3 * HEARTBEAT_MS
 
 /**
  * The lock timeout of one attempt to change the subscriptions. It is short because transactions

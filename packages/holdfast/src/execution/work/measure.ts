@@ -1,6 +1,6 @@
 /**
  * Measures each queue, reading a bounded number of rows. It includes the names that this release
- * does not declare, because no worker may be left to run or report their items.
+ * does not declare, because the workers that declare them may export no metrics, or may be gone.
  *
  * No index orders a queue by age, so the age of its oldest item is estimated from three samples: the
  * first lanes in the order of the index, the lanes whose turn is next, and the earliest timer and lease.
@@ -22,8 +22,6 @@ export const WORK_STATES = ['scheduled', 'ready', 'running', 'blocked', 'parked'
 
 /** The items with one name. From 1,000 on, a count is a lower bound. */
 export interface QueueCounts extends Readonly<Record<(typeof WORK_STATES)[number], number>> {
-  /** False if this instance's release does not declare the name. */
-  readonly isDeclared: boolean
   /** The items that keep failing or postponing themselves. They also count under their statuses. */
   readonly stuck: number
   /** The latest error among the stuck items. */
@@ -166,7 +164,6 @@ const measureSql = (table: string): string => `
   )
   select
     queue as name,
-    queue = any($1::text[]) as "isDeclared",
     stuck,
     "lastError",
     ${WORK_STATES.map((status) => countSql(table, status)).join(', ')},

@@ -153,8 +153,22 @@ create trigger job_ended after update of expires_at on hf.job \
 for each row when (new.parent is not null) execute function hf.end_child_job();
 `
 
+const WORKERS = `
+create table hf.job_worker (
+  id       text primary key,
+  service  text not null,
+  versions jsonb not null,
+  seen_at  timestamptz not null default now()
+);
+comment on table  hf.job_worker          is 'What live workers declare. Workers with the same declarations share a row';
+comment on column hf.job_worker.id       is 'Hash of the service and the versions';
+comment on column hf.job_worker.versions is 'The version of the input for each name that the workers run';
+comment on column hf.job_worker.seen_at  is 'Last heartbeat of one of the workers';
+`
+
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'jobs', sql: INITIAL },
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
+  { number: 3, name: 'workers', sql: WORKERS },
 ]

@@ -50,6 +50,14 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
     ({ job }) => job,
   )
   const jobs = [...queues.values()].map((parts) => parts.reduce(addQueueCounts))
+  const orphans = Map.groupBy(
+    all.flatMap((each) => each.orphaned ?? []),
+    ({ name }) => name,
+  )
+  const orphaned = [...orphans].map(([name, parts]) => ({
+    name,
+    count: sum(parts, ({ count }) => count),
+  }))
   const streams = all[0]?.streams?.map(({ stream }, index) => ({
     stream,
     streams: sum(all, (each) => each.streams?.[index]?.streams),
@@ -60,6 +68,7 @@ function combineDatabases(all: readonly DatabaseSnapshot[]): DatabaseSnapshot {
     // Reconciliations run on the first shard.
     ...all[0],
     ...(jobs.length === 0 ? {} : { jobs }),
+    ...(orphaned.length === 0 ? {} : { orphaned }),
     ...(projections.length === 0 ? {} : { projections }),
     ...(streams === undefined ? {} : { streams }),
     outbox: (all[0]?.outbox ?? []).map(({ edge, event, overdue }, index) => {

@@ -59,7 +59,8 @@ function reportInstance(system: System, snapshot: ServiceSnapshot, report: Repor
     report('leasesHeld', heldLeases.filter((held) => leaseLabel(held) === lease).length, { lease })
 }
 
-function reportDatabase({ outbox }: DatabaseSnapshot, report: Report): void {
+function reportDatabase({ outbox, orphaned = [] }: DatabaseSnapshot, report: Report): void {
+  for (const { name, count } of orphaned) report('orphanedWork', count, { queue: name })
   for (const { edge, event, pending, lagMs, deadLetters, overdue } of outbox) {
     report('pending', pending, { edge, event })
     report('outboxLag', lagMs / 1_000, { edge, event })

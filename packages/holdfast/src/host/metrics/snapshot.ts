@@ -77,6 +77,8 @@ export interface DatabaseSnapshot {
   readonly outbox: readonly OutboxSnapshot[]
   /** One entry for each declared or stored name, which is `workflow:NAME` for runs. Unset if there is none. */
   readonly jobs?: readonly (QueueCounts & { readonly job: string })[]
+  /** The due work that no live worker declares, by the name of its job or its edge. Unset if there is none. */
+  readonly orphaned?: readonly { readonly name: string; readonly count: number }[]
   /** The unexpired leases of all instances, at most 1,000. */
   readonly leases: readonly LeaseSnapshot[]
   /** Present for the first shard of a sharded service. */

@@ -9,17 +9,19 @@
  *       and only by the skipped time. The lease of a holder that has crashed or stopped renewing
  *       therefore expires.
  */
-import { CORE_HEARTBEATS } from 'holdfast/internal'
+import { CORE_HEARTBEATS, FEATURES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 
 /** The timestamps that a running process advances every few seconds. */
+const HEARTBEATS = [...CORE_HEARTBEATS, ...FEATURES.flatMap(({ heartbeat }) => heartbeat ?? [])]
+
 /**
  * Records the current heartbeats. Returns a function that moves those that have advanced since then
  * forward by `skippedUs`. Call both only while no transaction is open.
  */
 export function watchHeartbeats(servers: Iterable<DatabaseServer>): (skippedUs: number) => void {
   const watched = [...servers].flatMap((server) =>
-    CORE_HEARTBEATS.filter(({ table }) => server.hasTable(table)).map(({ table, key, column }) => {
+    HEARTBEATS.filter(({ table }) => server.hasTable(table)).map(({ table, key, column }) => {
       const [row] = server.peek(
         `select coalesce(jsonb_object_agg(${key}, ${column}), '{}')::text as before from ${table}`,
       )
@@ -36,7 +38,7 @@ export function watchHeartbeats(servers: Iterable<DatabaseServer>): (skippedUs: 
 /** Moves every heartbeat forward, for a run in which no process has stopped renewing its own. */
 export function carryAllHeartbeats(servers: Iterable<DatabaseServer>, skippedUs: number): void {
   for (const server of servers)
-    for (const { table, column } of CORE_HEARTBEATS.filter((each) => server.hasTable(each.table)))
+    for (const { table, column } of HEARTBEATS.filter((each) => server.hasTable(each.table)))
       server.write(
         `update ${table} set ${column} = ${column} + $1::float8 * interval '1 microsecond'`,
         [skippedUs],

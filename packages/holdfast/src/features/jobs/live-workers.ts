@@ -1,0 +1,86 @@
+/**
+ * Records the names and versions that live workers declare, in `hf.job_worker` (ADR 0113).
+ *
+ * Only reports read the record. No claim depends on it, so a late or lost heartbeat cannot stop or repeat work.
+ */
+import { hash } from 'node:crypto'
+import { type Database, IS_UNRECORDED_SQL, queryWithRelaySettings, sqlTag } from '../../db/index.ts'
+import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
+import type { ServiceContext } from '../../execution/context/index.ts'
+import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../../execution/work/index.ts'
+import { type Job, type Service, WORKER } from '../../model/index.ts'
+
+/** `$1` is the ID of the row, `$2` the service, and `$3` the version of each name, as JSON. */
+const HEARTBEAT = `
+  with renewed as (
+    -- A locked row is skipped, because an instance with the same declarations is renewing it.
+    update hf.job_worker
+    set seen_at = now()
+    where id = (select id from hf.job_worker where id = $1 for no key update skip locked)
+  ), expired as (
+    -- Delete the rows of releases that have stopped.
+    delete from hf.job_worker
+    where id in (
+      select id
+      from hf.job_worker
+      where id <> $1
+        and seen_at < now() - interval '1 hour'
+      for update skip locked)
+  )
+  insert into hf.job_worker (id, service, versions)
+  select $1, $2, $3::text::jsonb
+  where not exists (select from hf.job_worker where id = $1)
+    -- In a truncated schema, a row would look like the beginning of a restore.
+    and not (${IS_UNRECORDED_SQL})
+  on conflict do nothing ${sqlTag('job-poll')}`
+
+/** Creates the loop that confirms that this process runs these jobs. It wakes no idle worker. */
+export function createHeartbeat(context: ServiceContext, jobs: readonly Job[]): BackgroundWorker {
+  const { database, service } = context
+  const versions = JSON.stringify(Object.fromEntries(jobs.map((job) => [job.name, job.version])))
+  const params = [hash('sha256', service.name + versions, 'base64url'), service.name, versions]
+  return new BackgroundLoop(context, {
+    name: 'worker heartbeat',
+    abandonMs: 1_000,
+    async step() {
+      await queryWithRelaySettings(database, [{ text: HEARTBEAT, params, isPlannedOnce: true }])
+      return HEARTBEAT_MS
+    },
+  })
+}
+
+/** Returns a SQL expression for the highest version of a name that a live worker declares, or for null. */
+export const liveVersionSql = (name: string): string => `(
+  select max((versions ->> ${name})::int)
+  from hf.job_worker
+  where seen_at > ${ORPHAN_CUTOFF_SQL})`
+
+/** False until the database has been migrated. The commands that check a release can run before that. */
+export async function hasWorkerTable(database: Database): Promise<boolean> {
+  const { rows } = await database.query(`select where to_regclass('hf.job_worker') is not null`)
+  return rows.length > 0
+}
+
+/** `$1` is the name of the service, and `$2` the names that it declares. */
+const SELECT_OTHERS_NAMES = `
+  select distinct jsonb_object_keys(versions) as name
+  from hf.job_worker
+  where seen_at > ${ORPHAN_CUTOFF_SQL}
+    and (service <> $1 or service = '${WORKER}')
+    and not jsonb_exists_any(versions, $2::text[])`
+
+/**
+ * Returns the names that other live programs declare, which a deploy of `service` would not stop.
+ *
+ * Every `startWorker` has the same service name, so a worker counts as a release of the same program if the two
+ * declare a common name.
+ */
+export async function listOtherProgramsNames(
+  database: Database,
+  service: Service,
+): Promise<readonly string[]> {
+  if (!(await hasWorkerTable(database))) return []
+  const params = [service.name, service.jobs.map(({ name }) => name)]
+  const { rows } = await database.query<{ name: string }>(SELECT_OTHERS_NAMES, params)
+  return rows.map(({ name }) => name)
+}
