@@ -27,11 +27,12 @@ const notes = contract('notes', {
 })
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const lottery = workflow(notes, database, {
-  name: 'lottery-' + label,
+  name: 'lottery',
+  ...(label === 'b' && { version: 2, upcast: { 1: String } }),
   input: z.string(),
   id: (id) => id,
   async run(w, id) {
-    await w.sleep('nap', id === 'late' ? '1h' : '1ms')
+    await w.sleep(label === 'b' ? 'rest' : 'nap', id === 'late' ? '1h' : '1ms')
     return Math.random()
   },
 })
@@ -87,7 +88,7 @@ test('holdfast dev restarts when a file changes', { timeout: 240_000 }, async (t
     await next(/uses Math\.random\(\) after step 'nap'/)
   })
 
-  // The new label renames the workflow of a sleeping run, which must not keep the system from starting.
+  // The new label renames the step of a sleeping run, which must not keep the system from starting.
   await t.test('it survives a syntax error and a missing file, and keeps the data', async () => {
     save('label.ts', 'export const label = (')
     await next(/restarting because label\.ts changed/)

@@ -245,7 +245,7 @@ if (engines.includes(postgres)) {
     assert.equal((await restarted.inspect()).phase, 'ready')
   })
 
-  test('F1, F2: a release that removes the last workflow parks its waiting runs', async () => {
+  test('F1, F2: a release that removes the last workflow leaves its runs, and still measures them', async () => {
     const roles = await openRoles()
     await migrateAs(roles.migrator, withWorkflow)
     await using old = await start(withWorkflow, roles.service)
@@ -257,7 +257,7 @@ if (engines.includes(postgres)) {
 
     await using next = await start(plain, roles.service)
 
-    assert.equal((await next.inspect()).phase, 'ready')
-    assert.ok(await has('parked'))
+    const { phase, database: measured } = await next.inspect()
+    assert.deepEqual([phase, measured?.jobs?.map(({ scheduled }) => scheduled)], ['ready', [1]])
   })
 }

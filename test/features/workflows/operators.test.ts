@@ -178,7 +178,8 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
     const doctor = await runCli(['doctor', '--json', 'test/features/workflows/release'], {
       DATABASE_URL_TRIPS: rig.url ?? '',
     })
-    assert.match(doctor.out, /"check":"workflows",[^}]*"fail",[^}]*would park 1 run/)
+    // The release would start, and would leave the run alone.
+    assert.match(doctor.out, /"check":"workflows",[^}]*"pass"/)
 
     const canceled = await cli(rig, 'cancel', 'trip', 't1', '--by=bob', '--reason=fraud', '--json')
 

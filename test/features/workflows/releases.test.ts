@@ -143,7 +143,6 @@ describe('releases', { concurrency: 4 }, () => {
         release((w) => w.transaction('a', () => ({ room: '' }), { result, compensate() {} })),
         /does not match `result`/,
       ],
-      [release(same, { name: 'other' }), /not in the service's `workflows`/],
       [release(same, renamedInput), /ID 't1'.*does not match its schema/],
     ] as const)
       await assert.rejects(rig.addInstance([next]), {
@@ -180,29 +179,25 @@ describe('releases', { concurrency: 4 }, () => {
       )
   })
 
-  const other = release(wait, { name: 'other' })
+  test('V1, V3: a rollback that lacks a step starts, and parks a run until a release fits', async () => {
+    await using rig = await WorkflowRig.open(postgres, first)
+    const second = await replaceFirstRelease(rig, guarded)
+    await rig.start(guarded, { id: 't2' }, second)
+    await rig.untilWaiting('t2', 'wait')
+    await second.drain()
 
-  for (const [lacks, workflows, reason] of [
-    ['a step', [first], /cannot continue the run. The run has the step 'since add-new'/],
-    ['the workflow', [other], /cannot continue the run. The workflow is not in/],
-  ] as const) {
-    test(`V1, V3: a rollback that lacks ${lacks} starts, and parks a run until a release fits`, async () => {
-      await using rig = await WorkflowRig.open(postgres, ...workflows)
-      const second = await replaceFirstRelease(rig, guarded)
-      await rig.start(guarded, { id: 't2' }, second)
-      await rig.untilWaiting('t2', 'wait')
-      await second.drain()
+    const rollback = await rig.addInstance([first])
+    assert.match(
+      await untilStuck(rig, 't2'),
+      /cannot continue the run. The run has the step 'since add-new'/,
+    )
+    await rollback.drain()
+    await (await rig.addInstance([first])).drain()
 
-      const rollback = await rig.addInstance(workflows)
-      assert.match(await untilStuck(rig, 't2'), reason)
-      await rollback.drain()
-      await (await rig.addInstance(workflows)).drain()
-
-      await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
-      assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)
-      assert.deepEqual(await rig.lines('trips'), ['t2 new v2', 't2 b v2'])
-    })
-  }
+    await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
+    assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)
+    assert.deepEqual(await rig.lines('trips'), ['t2 new v2', 't2 b v2'])
+  })
 
   test('an upcaster converts the input of a run', async () => {
     await using rig = await openWaiting()

@@ -214,8 +214,9 @@ export async function runCheck(folder: string, options: SelectionOptions): Promi
     result.unfit.map((each) => Object.assign({ service: service.name }, each)),
   )
   const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
+  const otherWorkflows = checks.flatMap(({ result }) => result.otherWorkflows)
   if (unfitCount > 0) process.exitCode = 1
-  if (options.json) return printJson({ checked, unfitCount, unfit, uncheckedSteps })
+  if (options.json) return printJson({ checked, unfitCount, unfit, uncheckedSteps, otherWorkflows })
   for (const each of unfit)
     print(
       `${formatTitle(each)}${each.isParked ? '  already parked' : ''}\n    ${escapeText(each.problem)}`,
@@ -223,6 +224,11 @@ export async function runCheck(folder: string, options: SelectionOptions): Promi
   const verdict = unfitCount === 0 ? 'can continue all' : `cannot continue ${unfitCount}`
   print(`Checked ${plural(checked, 'run')}. This code ${verdict} of them.`)
   if (uncheckedSteps.length > 0) print(`${describeUncheckedSteps(uncheckedSteps)}.`)
+  if (otherWorkflows.length > 0)
+    print(
+      `Not checked: ${escapeText(otherWorkflows.join(', '))}, which another live worker declares. ` +
+        'If this code replaces that worker, those runs will have none.',
+    )
 }
 
 /** Runs an operation on one run, after printing the overrides of its workflow. */

@@ -68,9 +68,10 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
         unfitCount: sum('unfitCount'),
         unfit: checks.flatMap(({ unfit }) => unfit),
         uncheckedSteps: [...new Set(checks.flatMap((each) => each.uncheckedSteps))],
+        otherWorkflows: [...new Set(checks.flatMap((each) => each.otherWorkflows))],
       }
     }),
-    withoutTables: { checked: 0, unfitCount: 0, unfit: [], uncheckedSteps: [] },
+    withoutTables: { checked: 0, unfitCount: 0, unfit: [], uncheckedSteps: [], otherWorkflows: [] },
   },
   'workflows.retry': change(['name', 'id', 'assume', 'result', 'step'], async (call) => {
     const run = { ...nameOf(call), assumption: readAssumption(call) }

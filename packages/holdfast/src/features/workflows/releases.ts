@@ -7,9 +7,11 @@
  *   V2. A release that has not started before refuses to start if it would park a run of its sample.
  *   V3. A release that has started before can always start again. It parks and reports such runs at once.
  *   V4. The check names the steps whose saved results it could not check, because they have no schema.
+ *   V5. A starting release checks and parks only the names and versions that it declares. Other runs may belong to
+ *       another program or to a newer release. If they do not, they are reported as orphaned when they are due.
  *
- * A release is recognized by the source text of its workflows' functions. One that changes only a helper of those
- * therefore falls under V3.
+ * A release is recognized by the source text of its workflows' functions. A release that changes only a helper
+ * function therefore counts as one that has started before (V3).
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -17,9 +19,10 @@ import { devHooks } from '../../base/world/index.ts'
 import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { selectStoredNames } from '../../execution/work/index.ts'
 import { type Principal, type Service, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
+import { CHILD_STATE_SQL, CHILD_STATES, listOtherProgramsNames } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, Replay, type ReplaySource } from './replay.ts'
 import { selectArchive, toJournal } from './store.ts'
@@ -41,6 +44,8 @@ export interface ReleaseCheck {
   readonly unfit: readonly UnfitRun[]
   /** The steps, as `workflow.step`, of which a run holds a result that no schema describes (V4). */
   readonly uncheckedSteps: readonly string[]
+  /** The stored workflows that were not checked, because another live program declares them. */
+  readonly otherWorkflows: readonly string[]
 }
 
 interface Key {
@@ -56,6 +61,7 @@ interface StoredRun extends Pick<ReplaySource, 'runId' | 'input' | 'version'> {
   readonly eventTypes: readonly string[]
 }
 
+/** For each workflow: the runs to replay, the runs to choose them from per status, and the children per step. */
 const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
 const PAGE_RUNS = 100
 const LISTED_MAX = 1_000
@@ -63,29 +69,82 @@ const STEPS_MAX = 20
 const RELEASES_KEPT = 100
 const TIMEOUT = { timeoutMs: 60_000 }
 
-const candidatesSql = (status: string): string => `
-  (select tenant, id, checkpoint->'steps'->>0 as step from hf.job
-   where name = $1 and status = '${status}' and ${isOwnedSql()} limit ${SAMPLE.candidates})`
+const candidatesSql = (status: string): string => `(
+  select tenant, id, version, checkpoint->'steps'->>0 as step
+  from hf.job
+  where name = $1
+    and status = '${status}'
+    and ${isOwnedSql()}
+  limit ${SAMPLE.candidates})`
 
-// It takes one run at each step before it takes a second one.
+/** Selects a sample of the unfinished runs with the name `$1`, up to the version `$2`. */
 const SELECT_SAMPLE = `
-  select tenant, id from (${['scheduled', 'ready', 'running', 'parked'].map(candidatesSql).join(' union all ')}) as run
-  order by row_number() over (partition by split_part(step, ':', 1) order by id), id limit ${SAMPLE.runs}`
+  select tenant, id
+  from (${['scheduled', 'ready', 'running', 'parked'].map(candidatesSql).join(' union all ')}) as run
+  where version <= $2
+  -- Take one run at each step before a second one at any step, so that the sample covers rare steps too.
+  order by row_number() over (partition by split_part(step, ':', 1) order by id), id
+  limit ${SAMPLE.runs}`
 
+/** Selects the unfinished runs with the name `$1` that follow the tenant `$2` and the ID `$3`. */
 const SELECT_PAGE = `
-  select tenant, id from hf.job where name = $1 and (tenant, id) > ($2, $3::uuid) and expires_at is null and ${isOwnedSql()}
-  order by tenant, id limit ${SAMPLE.runs}`
+  select tenant, id
+  from hf.job
+  where name = $1
+    and (tenant, id) > ($2, $3::uuid)
+    and expires_at is null
+    and ${isOwnedSql()}
+  order by tenant, id
+  limit ${SAMPLE.runs}`
 
+/** Selects up to `$2` completed children of the step with the key `$1`. */
 const SELECT_CHILDREN = `
-  select tenant, id from hf.job where parent->>'key' = $1 and parent is not null and ${CHILD_STATE_SQL} = ${CHILD_STATES.completed} limit $2`
+  select tenant, id
+  from hf.job
+  where parent->>'key' = $1
+    -- This repeats the condition of the index job_child, so that the planner can use it.
+    and parent is not null
+    and ${CHILD_STATE_SQL} = ${CHILD_STATES.completed}
+  limit $2`
 
+/** Selects the `StoredRun`s with the name `$1` and the `Key`s in the JSON array `$2`. */
 const SELECT_RUNS = `
   select run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
+    -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
     array(select distinct type from hf.workflow_event where run = job.id and wakes > 0) as "eventTypes",
     case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
-  from json_to_recordset($2::text::json) as given(tenant text, id uuid) join hf.job using (tenant, id) where name = $1 and not is_canceled`
+  from json_to_recordset($2::text::json) as given(tenant text, id uuid)
+  join hf.job using (tenant, id)
+  where name = $1
+    and not is_canceled`
 
-/** Replays the unfinished runs of one database, or with `isSample` up to 1,000 of each workflow. @throws HF_DB_* */
+const SELECT_WORKFLOW_NAMES = `
+  select name
+  from (${selectStoredNames('job')}) as stored
+  where starts_with(name, '${WORKFLOW_JOB_PREFIX}')`
+
+/** Returns the job names of the stored workflows that `service` lacks, by whether another live program has them. */
+async function findUndeclared(
+  database: Database,
+  service: Service,
+): Promise<{ readonly removed?: string[]; readonly others?: string[] }> {
+  const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)
+  const others = await listOtherProgramsNames(database, service)
+  const names = rows.map(({ name }) => name).filter((name) => declaredVersion(service, name) === 0)
+  return Object.groupBy(names, (name) => (others.includes(name) ? 'others' : 'removed'))
+}
+
+/** Returns 0 if the service does not declare the name. */
+function declaredVersion({ jobs }: Service, jobName: string): number {
+  return jobs.find(({ name }) => name === jobName)?.version ?? 0
+}
+
+/**
+ * Replays the unfinished runs of one database, including those of removed workflows and newer versions. With
+ * `isSample`, it replays up to 1,000 runs of each workflow, and only those that this release would claim (V5).
+ *
+ * @throws HF_DB_*
+ */
 export async function checkRuns(
   database: Database,
   service: Service,
@@ -105,12 +164,13 @@ export async function checkRuns(
     for (let from = 0; from < keys.length; from += PAGE_RUNS) {
       const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
       for (const run of await query<StoredRun>(SELECT_RUNS, jobName, page)) {
+        if (isSample && run.version > declaredVersion(service, jobName)) continue
         const journal = toJournal(run.checkpoint, run.archive)
         const problem = await findProblem(service, name, run, journal, unchecked)
         result.checked += 1
         if (problem !== undefined && (result.unfitCount += 1) <= LISTED_MAX)
           result.unfit.push({ name, id: run.runId, problem, isParked: run.status === 'parked' })
-        // Its completed children may still have to be undone.
+        // If the run fails later, it compensates its completed children, so the code must fit those too.
         for (const { children, target = '', compensatedAtMs } of journal.entries)
           if (
             children?.mayUndo === true &&
@@ -124,13 +184,10 @@ export async function checkRuns(
       }
     }
   }
-  const stored = await query<{ name: string }>(
-    'select distinct unnest(workflows) as name from hf.workflow_release',
-  )
-  for (const each of new Set([...service.workflows, ...stored].map(({ name }) => name))) {
-    const name = WORKFLOW_JOB_PREFIX + each
+  const { removed = [], others = [] } = isSample ? {} : await findUndeclared(database, service)
+  for (const name of [...service.workflows.map(({ job }) => job.name), ...removed]) {
     let keys = await (isSample
-      ? query<Key>(SELECT_SAMPLE, name)
+      ? query<Key>(SELECT_SAMPLE, name, declaredVersion(service, name))
       : query<Key>(SELECT_PAGE, name, '', '0'.repeat(32)))
     while (keys.length > 0) {
       await check(name, keys)
@@ -138,7 +195,8 @@ export async function checkRuns(
       keys = isSample ? [] : await query<Key>(SELECT_PAGE, name, last?.tenant, last?.id)
     }
   }
-  return { ...result, uncheckedSteps: [...unchecked] }
+  const otherWorkflows = others.map((name) => name.slice(WORKFLOW_JOB_PREFIX.length))
+  return { ...result, uncheckedSteps: [...unchecked], otherWorkflows }
 }
 
 async function findProblem(
@@ -162,7 +220,7 @@ async function findProblem(
     if (output && (hasNoSchema || isTransformed) && unchecked.size < STEPS_MAX)
       unchecked.add(`${name}.${step.split(':', 1).join()}`)
   }
-  // A compensation needs only the steps that the run has.
+  // A run that has failed or completed can only be compensated. Only its stored steps must then fit the code.
   return journal.header.failure === undefined && run.status !== 'completed'
     ? replay.problem
     : replay.misfit
@@ -175,7 +233,11 @@ function hashOf({ workflows }: Service): string {
 
 /** Tells an operator what to do about `uncheckedSteps`. */
 export function describeUncheckedSteps(steps: readonly string[]): string {
-  return `Not checked: the saved results of ${toStoredText(steps.join(', '))}. If this code expects another shape, unfinished runs get wrong values. A step can have a \`result\` schema, which checks it. For a call or a child workflow, compare the shapes yourself`
+  return (
+    `Not checked: the saved results of ${toStoredText(steps.join(', '))}. ` +
+    'If this code expects another shape, unfinished runs get wrong values. ' +
+    'A step can have a `result` schema, which checks it. For a call or a child workflow, compare the shapes yourself'
+  )
 }
 
 async function hasStartedBefore(database: Database, service: Service): Promise<boolean> {
@@ -191,43 +253,78 @@ export async function checkRelease(
   const { checked, unfit, uncheckedSteps } = await checkRuns(database, service, true)
   const stranded = unfit.filter(({ isParked }) => !isParked)
   const [first] = stranded
-  // A release without workflows has no table in which it could have been registered.
   if (
     first === undefined ||
-    service.workflows.length === 0 ||
     devHooks.acceptsAnyRelease?.() === true ||
     (await hasStartedBefore(database, service))
   )
     return { unfit: stranded, uncheckedSteps }
   throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
-    detail: `${stranded.length} of ${checked} checked runs of service '${service.name}' do not fit, such as '${first.name}' with the ID '${toStoredText(first.id)}'. ${first.problem}`,
+    detail:
+      `${stranded.length} of ${checked} checked runs of service '${service.name}' do not fit, ` +
+      `such as '${first.name}' with the ID '${toStoredText(first.id)}'. ${first.problem}`,
   })
 }
 
+/** Records the start of the release with the hash `$1` and the workflows `$2`. */
 const REGISTER = `
-  with old as (delete from hf.workflow_release where hash in (
-    select hash from hf.workflow_release where hash <> $1 order by started_at desc offset ${RELEASES_KEPT - 1} for update skip locked))
-  insert into hf.workflow_release (hash, workflows) values ($1, $2::text[]) on conflict (hash) do update set started_at = excluded.started_at`
+  with old as (
+    -- Delete the oldest releases with these workflows. A program that is deployed often must not evict another one.
+    delete from hf.workflow_release
+    where hash in (
+      select hash
+      from hf.workflow_release
+      where hash <> $1
+        and workflows && $2::text[]
+      order by started_at desc
+      offset ${RELEASES_KEPT - 1}
+      for update skip locked)
+  )
+  insert into hf.workflow_release (hash, workflows)
+  values ($1, $2::text[])
+  on conflict (hash) do update set started_at = excluded.started_at`
 
-// A release that fits takes it again at the next offer.
+/**
+ * Parks the waiting run with the name `$1` and the ID `$2`, with the error `$3`. The queue offers the run again within
+ * a minute, so that a release that fits can continue it.
+ */
 const PARK = `
-  update hf.job set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
-  where name = $1 and run_id = $2 and status = 'scheduled' and ${isHeldSql()}`
+  update hf.job
+  set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
+  where name = $1
+    and run_id = $2
+    and status = 'scheduled'
+    and ${isHeldSql()}`
 
-// The new release may repair them, so they need not wait for their next offer.
+/** Makes parked runs due now, because the starting release may fit them. `$1` has its names and `$2` their versions. */
 const OFFER_PARKED = `
-  update hf.job set wake_at = now() where ${isHeldSql()} and ctid = any(array(
-    select ctid from hf.job where status = 'parked' and name = any($1::text[]) and wake_at > now() limit ${SAMPLE.runs} for no key update skip locked))`
+  update hf.job
+  set wake_at = now()
+  where ${isHeldSql()}
+    and ctid = any(array(
+      select ctid
+      from hf.job
+      where status = 'parked'
+        and name = any($1::text[])
+        and version <= ($2::int[])[array_position($1::text[], name)]
+        and wake_at > now()
+      limit ${SAMPLE.runs}
+      for no key update skip locked))`
 
 /** Checks and registers the release of a service that is starting. @throws the errors of `checkRelease` */
 export async function admitRelease(context: ServiceContext): Promise<void> {
   const { database, service, onTelemetry } = context
+  if (service.workflows.length === 0) return
   const { unfit: stranded, uncheckedSteps } = await checkRelease(database, service)
   if (uncheckedSteps.length > 0 && !(await hasStartedBefore(database, service)))
     createLogger(context).warn(describeUncheckedSteps(uncheckedSteps))
   const names = service.workflows.map(({ name }) => name)
-  if (names.length > 0) await database.query(REGISTER, [hashOf(service), names])
-  await database.query(OFFER_PARKED, [service.workflows.map(({ job }) => job.name)])
+  await database.query(REGISTER, [hashOf(service), names])
+  const jobs = service.workflows.map(({ job }) => job)
+  await database.query(OFFER_PARKED, [
+    jobs.map(({ name }) => name),
+    jobs.map(({ version }) => version),
+  ])
   for (const { name, id, problem } of stranded) {
     const detail = CANNOT_CONTINUE + problem
     await database.query(PARK, [WORKFLOW_JOB_PREFIX + name, id, detail])
