@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { createInterface } from 'node:readline'
 import { test, type TestContext } from 'node:test'
-import { connectPostgres, httpNetwork, nodeWorld } from 'holdfast/node'
+import { connectPostgres, httpNetwork, nodeWorld, startWorker } from 'holdfast/node'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { eventually } from '../features/jobs/rig.ts'
 import { freePorts } from '../support/free-ports.ts'
@@ -30,9 +31,15 @@ async function serveVendor(t: TestContext, vendor: Vendor): Promise<string> {
   return `http://127.0.0.1:${port}`
 }
 
-async function startInstance(t: TestContext, databaseUrl: string, vendorUrl: string) {
+async function startInstance(
+  t: TestContext,
+  databaseUrl: string,
+  vendorUrl: string,
+  errors: string[],
+) {
   const child = fork(new URL('../week/process.ts', import.meta.url), [vendorUrl], {
     execArgv: [...NODE_FLAGS],
+    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     env: {
       ...process.env,
       DATABASE_URL_OFFICE: databaseUrl,
@@ -41,6 +48,7 @@ async function startInstance(t: TestContext, databaseUrl: string, vendorUrl: str
     },
   })
   t.after(() => child.kill('SIGKILL'))
+  createInterface(child.stdout ?? assert.fail()).on('line', (line) => errors.push(line))
   const exited = once(child, 'exit')
   const [origin] = await Promise.race([once(child, 'message'), exited])
   assert.ok(typeof origin === 'string', 'the instance did not start')
@@ -56,11 +64,22 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
   })
   const vendor = new Vendor()
   const vendorUrl = await serveVendor(t, vendor)
-  const start = () => startInstance(t, postgres.url, vendorUrl)
+  const errors: string[] = []
+  const start = () => startInstance(t, postgres.url, vendorUrl, errors)
   const instances = await Promise.all([start(), start()])
   await new Week({
     db,
     vendor,
+    errors,
+    async startWorker(declarations) {
+      const worker = await startWorker({
+        ...declarations,
+        environment: { DATABASE_URL: postgres.url, HOLDFAST_LOG_OUTPUT: 'none' },
+        onLog: (line) => void (line.level === 'error' && errors.push(JSON.stringify(line))),
+      })
+      t.after(() => worker.drain())
+      return worker
+    },
     durationsMs: { slowCall: 4_000, restart: 2_000, lock: 6_000, outage: 2_000, night: 0 },
     async submit(tenant, items) {
       await eventually(async () => {

@@ -29,6 +29,8 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
     const bad = await new Week({
       db: cluster.db,
       vendor,
+      errors: cluster.errors,
+      startWorker: (declarations) => cluster.startWorker(declarations),
       durationsMs: {
         slowCall: 20_000,
         restart: 5_000,

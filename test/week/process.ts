@@ -1,4 +1,4 @@
-/** An instance of the ordinary week. Its argument is the vendor's URL, and it sends its own to its parent. */
+/** An instance of the ordinary week. It takes the vendor's URL, sends its own to its parent, and prints its errors. */
 import { serve } from 'holdfast/node'
 import { createWeekSystem } from './system.ts'
 
@@ -8,6 +8,7 @@ const running = await serve(
     const text = await response.text()
     if (!response.ok) throw new Error(text)
   }),
+  { onLog: (line) => void (line.level === 'error' && console.log(JSON.stringify(line))) },
 )
 process.once('SIGTERM', () => void running.drain().then(() => process.exit(0)))
 process.on('disconnect', () => process.exit(1)).send?.(running.origin)

@@ -8,10 +8,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { byLevel } from '../support/level.ts'
 import { withTableLock } from '../support/table-lock.ts'
+import { Programs, type StartWorker } from './programs.ts'
 import { EVENT_STEPS, KINDS } from './system.ts'
 import { BAD_ITEM, type Delivery, type Vendor } from './vendor.ts'
 
-const TENANTS = 1_000
+const TENANTS = byLevel({ push: 150, full: 1_000 })
 const IMPORT_ITEMS = byLevel({ push: 500, full: 5_000 })
 
 /** A transaction can emit 1,000 events. */
@@ -24,10 +25,14 @@ const BATCH_TENANTS = 30
 const EVENT_SLOTS = 16
 
 const OUTAGE_TENANTS = byLevel({ push: 4, full: 12 })
+
+/** The bad item keeps failing, and a slow call outlasts the 10 seconds of an event's attempt. */
+const VENDOR_ERRORS = /the vendor has rejected|deadline passed before office\.due/
+
 const POLL_MS = 250
 const POLLS_MAX = 600
 
-/** Two instances of the system and their database. */
+/** Two instances of the system, and the database that they share with the programs of `programs.ts`. */
 export interface Deployment {
   readonly db: Database
   readonly vendor: Vendor
@@ -35,6 +40,9 @@ export interface Deployment {
   readonly durationsMs: Readonly<
     Record<'slowCall' | 'restart' | 'lock' | 'outage' | 'night', number>
   >
+  /** The lines that any process has logged at the level `error`, as JSON. */
+  readonly errors: readonly string[]
+  readonly startWorker: StartWorker
   submit(tenant: string, items: string[]): Promise<void>
   /** Stops an instance gracefully, and starts its replacement. */
   deploy(instance: number): Promise<void>
@@ -80,22 +88,46 @@ export class Week {
   async run(): Promise<readonly Unfinished[]> {
     const deployment = this.#deployment
     const { db, durationsMs } = deployment
+    const programs = new Programs(db, deployment.startWorker)
     const days = [
       () => this.#importBesideTenants(),
-      () => this.#deploy(0),
+      () => this.#withoutErrors(() => this.#deploy(0)),
       () => this.#disrupt('restart', (during) => deployment.restartDatabase(during)),
       () => this.#disrupt('lock', (during) => withTableLock(db, 'delivered', during)),
       () => this.#loseVendor(),
-      () => this.#deploy(1),
-      () => this.#submitForEachTenant('sunday', BATCH_TENANTS),
+      () => this.#withoutErrors(() => this.#deploy(1)),
+      async () => {
+        await this.#submitForEachTenant('sunday', BATCH_TENANTS)
+        await this.#withoutErrors(() => programs.deployCanary())
+      },
     ]
     await deployment.submit('tenant-0', [BAD_ITEM])
-    for (const day of days) {
+    await this.#withoutErrors(() => programs.start())
+    for (const [index, day] of days.entries()) {
+      await programs.submit(`day-${index}`)
       await day()
+      await programs.approve()
       await sleep(durationsMs.night)
       await this.#assertEachDeliveredOnce()
+      await until('the other programs have handled every item', () => programs.isEachHandledOnce())
     }
+    await programs.stop()
+    const falseAlarms = deployment.errors.filter((line) =>
+      /HF_WORK_ORPHANED|job parked|cannot continue/.test(line),
+    )
+    assert.deepEqual(falseAlarms, [])
     return this.#assertOnlyBadItemRemains()
+  }
+
+  /** Fails if a deploy logs an error that the vendor has not caused. */
+  async #withoutErrors(deploy: () => Promise<void>): Promise<void> {
+    const { errors } = this.#deployment
+    const before = errors.length
+    await deploy()
+    assert.deepEqual(
+      errors.slice(before).filter((line) => !VENDOR_ERRORS.test(line)),
+      [],
+    )
   }
 
   /** The import arrives first. Each tenant waits for a turn of it, and not for all of it. */
