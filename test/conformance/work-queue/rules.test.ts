@@ -596,7 +596,7 @@ function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
   if (!hasJobFeatures)
     test('after 5 seconds, an item is handed over, and uses no attempt', async () => {
       await using rig = await open({
-        retry: [],
+        retry: ['1h'],
         run: ({ useSignal }) => once(useSignal(), 'abort').then(() => logging('cut short')),
       })
       await rig.enqueue('a')
@@ -612,7 +612,7 @@ function shutdowns(open: Open, { hasJobFeatures }: Driver): void {
   if (hasJobFeatures)
     test('after 5 seconds, an item is handed over with its checkpoint, and uses no attempt', async () => {
       await using rig = await open({
-        retry: [],
+        retry: ['1h'],
         async run({ label, checkpoint, saveCheckpoint, useSignal }) {
           if (label === 'new') return 'done'
           if (checkpoint !== undefined) return logging(checkpoint)

@@ -128,7 +128,7 @@ test('due events are orphaned unless this release or a live instance declares th
   )
   await database.query(
     `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, key, status, payload, headers, enqueued_at)
-     select 'orders>inventory', '', gen_random_uuid(), type, '', type, 'failed', '{}', '{}', now() - interval '1 hour'
+     select 'orders>inventory', '', gen_random_uuid(), type, '', type || ' retry', 'failed', '{}', '{}', now() - interval '1 hour'
      from unnest(array['orders.placed', 'orders.gone']) as type`,
   )
 

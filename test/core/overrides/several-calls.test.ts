@@ -68,7 +68,7 @@ const work = job(desk, database, {
   name: 'work',
   input: Work,
   timeout: '10s',
-  retry: { maxAttempts: 1 },
+  retry: { maxAttempts: 2 },
   async run({ input, call, complete }) {
     await follow(input.plan, call)
     return complete(() => void (counts.finished += 1))

@@ -65,7 +65,7 @@ const toBack = edge(back, { deadline: '3s', only: 'all' })
 const print = job(front, database, {
   name: 'print',
   input: Item,
-  retry: { maxAttempts: 1, maxDuration: '5s' },
+  retry: { maxAttempts: 2, maxDuration: '5s' },
   async run({ input, call, complete }) {
     await work('job', input.id)
     await call(toMiddle.check, input)

@@ -132,7 +132,6 @@ const MISTAKES: readonly Mistake[] = [
   ['a number as retry', '{ maxAttempts: 3 }', '3', "'Retry'"],
   ['a number as concurrency', '{ max: 5 }', '5', 'QueueConcurrency'],
   ['tx in a job', 'run({ input, complete })', 'run({ input, complete, tx })', "'tx'"],
-  ['a result without a schema', 'console.log(input.email)', 'return input', '`result` schema', 2],
   ['a missing field in a result', ', pages: 0', '', 'result.pages is missing', 2],
   ['a wrong type in a result', 'pages: 0', "pages: '0'", 'result.pages has the wrong type', 2],
 

@@ -4,6 +4,7 @@
  * The compiler's own message prints the handler's whole signature several times before it gets to the
  * field. These types only replace that message. If they find no field, the ordinary check applies.
  */
+import type { JobReturn } from './jobs/job-context.ts'
 import type { Refusal } from './handler.ts'
 import type { AttemptEnding } from './attempt-ending.ts'
 import type { FieldMustBeJson } from './sendable.ts'
@@ -40,18 +41,13 @@ export type CheckedRun<Result, Run> = unknown extends Run
   ? unknown
   : [Run] extends [never]
     ? { readonly run: Run }
-    : (() => Run) extends () => (
-          context: never,
-        ) => Promise<Result | AttemptEnding> | Result | AttemptEnding
+    : (() => Run) extends () => (context: never) => JobReturn<Result>
       ? unknown
       : [ResultProblems<Result, OutputOf<Run>>] extends [never]
         ? unknown
         : { readonly name: ResultProblems<Result, OutputOf<Run>> }
 
-/** A job without a `result` schema discards what it returns. */
-type ResultProblems<Expected, Actual> = [Expected] extends [void]
-  ? never
-  : FieldProblems<Expected, Actual, 'run: result'>
+type ResultProblems<Expected, Actual> = FieldProblems<Expected, Actual, 'run: result'>
 
 /** It lacks the invalid handlers, so the compiler reports the first of them, and prints `Problems`. */
 type ValidHandlers<Problems extends string, Names extends PropertyKey> = {

@@ -49,7 +49,8 @@ const selectOrphans = (edges: string, events: string): string => `
      order by partition, seq
      limit ${ORPHAN_SCAN_ROWS})
     union all
-    select key, due_at
+    -- The key of an event is its type, followed by another word once it has been tried.
+    select split_part(key, ' ', 1), due_at
     from (${selectOverdue('waiting_event', 'queue.name', UNDELIVERED)}) as waiting
     -- Other dead letters wait for an operator, and not for a worker.
     where status <> 'failed' or queue.name in (select edge from abandoned)) as item

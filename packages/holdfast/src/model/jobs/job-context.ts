@@ -9,9 +9,11 @@ import type { PrincipalContext } from '../principal.ts'
 import type { JobProgress } from './job-client.ts'
 
 /** What the function of a job can return. Without a `result` schema, any other value is discarded. */
-export type JobReturn<Result> = [Result] extends [void]
-  ? unknown
-  : Result | AttemptEnding | PromiseLike<Result | AttemptEnding>
+export type JobReturn<Result> =
+  | Result
+  | AttemptEnding
+  | PromiseLike<Result | AttemptEnding>
+  | ([Result] extends [void] ? unknown : never)
 
 /** The options of one transaction of a job. */
 export interface JobTransactionOptions {
