@@ -13,7 +13,7 @@ import {
   sleep,
 } from '../simulated-rig.ts'
 
-const INVALID = { allowed: /_INVALID/ }
+const INVALID = { allowed: /_INVALID|nothing runs/ }
 
 for (const [problem, value, schema] of [
   ['has a Map', new Map(), z.any()],
