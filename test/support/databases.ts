@@ -175,5 +175,7 @@ export async function hasTransactionTimeout(url: string): Promise<boolean> {
   const client = new Client(url)
   await client.connect()
   const text = `select from pg_settings where name = 'transaction_timeout'`
-  return (await client.query(text).finally(() => client.end())).rowCount === 1
+  const { rowCount } = await client.query(text)
+  await client.end()
+  return rowCount === 1
 }

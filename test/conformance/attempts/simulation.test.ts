@@ -47,9 +47,10 @@ async function runPayouts(
   const { violations } = await simulate(system('payouts', { services: [declared] }), {
     seeds: [seed],
     instances: { bank: 2 },
-    async workload({ client }) {
+    async workload(sim) {
       for (let n = 0; n < 8; n += 1) {
-        await client(bank)
+        await sim
+          .client(bank)
           .pay({ id: `p${n}` })
           .catch(() => undefined)
         await sleep(200)

@@ -169,7 +169,9 @@ function describeError(error: Error): object {
     .split('\n')
     .filter((line) => line.startsWith('    at '))
     // Knex extends the message later, so the stack can have only a part of it.
-    .filter((line) => stack.includes(message) || !String(message).includes(line))
+    .filter(
+      (line) => typeof message !== 'string' || stack.includes(message) || !message.includes(line),
+    )
   const errors = listCombinedErrors(error)
   return {
     type,

@@ -118,5 +118,7 @@ test('a statement that times out keeps its session', async () => {
     { code: 'HF_DB_TIMEOUT' },
   )
 
-  assert.deepEqual(await readPid().finally(() => database.close()), before)
+  const after = await readPid()
+  await database.close()
+  assert.deepEqual(after, before)
 })

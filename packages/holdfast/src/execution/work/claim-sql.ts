@@ -14,6 +14,9 @@
  * All parts read the same snapshot, so a later part still sees the rows that an earlier one has
  * changed, and has to exclude them itself. Every lock skips locked rows, so the statement never
  * waits. `ctid` is the physical address of a row, which finds a locked row again without an index.
+ *
+ * PostgreSQL checks the conditions again when it locks a row, so an item that another claim has just
+ * committed is no longer ready, and is left out.
  */
 import { ATTEMPT_SQL } from './history.ts'
 import {
@@ -37,7 +40,7 @@ const PASSED_MAX = 1_000
 
 /**
  * Returns the statement. Its one row has the claimed `items`, and `hasTurns`, which is false if
- * another claim has taken turns that this one wanted.
+ * other claims have taken all the turns of one of its lanes, or those of all its accounts.
  *
  * - `$1`: the name of the queue.
  * - `$2`: the ID of this claim, which becomes the `owner` of its items.
@@ -133,7 +136,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
         from hf.${table} as item
         where ${IN_LANE}
           and ${isOwnedSql()}
-          -- Newer items count toward the limit, so that this scan never runs through a backlog of
+          -- Newer items count toward the share, so that this scan never runs through a backlog of
           -- them. Those exactly at "from_at" do not, because the next turn cannot begin after them
           -- while an item with the same time is waiting.
           and (version <= $5::int or wake_at > lane.from_at)
@@ -154,6 +157,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
     from chosen
     where item.ctid = row_address
       and version <= $5::int
+      -- In a sharded service, this keeps the bucket from moving until the commit.
       and ${isHeldSql()}
       -- A restored shard can have old copies of items that have continued on another shard. It
       -- claims nothing until its buckets have been compared with those of the other shards.
