@@ -20,6 +20,8 @@ export interface Job {
   readonly isIsolated: boolean
   /** True if the job uses so little CPU time that it does not need a core of its own. */
   readonly isMostlyWaiting?: boolean
+  /** True if a process that starts with this job should optimize PGlite's WebAssembly. */
+  readonly isOptimized?: boolean
 }
 
 /** The outcome of a job, or of a process that failed between jobs. It passed if it has no failures. */
@@ -89,8 +91,7 @@ function runProcess(
   report: (result: Result) => void,
 ): Promise<void> {
   const reporter = new URL('./reporter.ts', import.meta.url)
-  // The suites without servers run all their SQL on PGlite.
-  const flags = first.env['TEST_SUITE'] === 'unit' ? OPTIMIZING_NODE_FLAGS : NODE_FLAGS
+  const flags = first.isOptimized === true ? OPTIMIZING_NODE_FLAGS : NODE_FLAGS
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
     execArgv: [...flags, `--test-reporter=${reporter.href}`],
     // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.

@@ -128,7 +128,7 @@ function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
     // start and optimize its own PGlite instances.
     const load = needs.has('simulator') ? { isMostlyWaiting: false } : {}
     // To the tests, both suites are the same: they have PGlite and no servers.
-    return [{ ...job, ...load, env: { TEST_SUITE: 'unit' }, servers: [] }]
+    return [{ ...job, ...load, isOptimized: isSlow, env: { TEST_SUITE: 'unit' }, servers: [] }]
   }
   if (!needs.has('postgres') && !needs.has('engines')) {
     return isChaos || others.length > 0 ? [{ ...job, servers: others }] : []
