@@ -3,12 +3,12 @@
  *
  * A process keeps every module that it has loaded. The simulator also keeps its PGlite instances for the next
  * simulation, at 90 MB each plus up to eight snapshots of 20 MB. Only a new process frees that memory, but its
- * first simulation takes four seconds longer, so a process is kept for as long as the machine has room.
+ * first simulation takes ten to twenty seconds longer, so a process is kept for as long as the machine has room.
  */
 import { availableParallelism, totalmem } from 'node:os'
 import type { Limits } from './pool.ts'
 
-/** The part of its share of the memory beyond which a process takes no further file. The rest is for that file. */
+/** A process takes a further file if its share of the memory has room for a whole budget, or it uses only this part. */
 const REPLACE_AT = 0.4
 
 /** A larger process would save little time, and start child processes slowly. */
@@ -32,7 +32,7 @@ export function limitsFor(budgetMb: number, machine: Machine = thisMachine()): L
   return {
     concurrency,
     waitingConcurrency: processes - concurrency,
-    replaceAboveMb: shareMb * REPLACE_AT,
+    replaceAboveMb: Math.max(shareMb - budgetMb, shareMb * REPLACE_AT),
   }
 }
 
