@@ -51,9 +51,10 @@ export function selectSimulatorPrograms(): void {
 /** By default, uses the version in `TEST_POSTGRES_VERSION`, or else the newest installed one. */
 export async function createPostgresDirectory(
   program: string = requireServer(...postgresServers()),
+  parent: string = tmpdir(),
 ): Promise<PostgresDirectory> {
   const bin = dirname(program)
-  const cwd = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
+  const cwd = await mkdtemp(join(parent, 'holdfast-postgres-'))
   // PostgreSQL refuses to run as root.
   const user =
     process.getuid?.() === 0 ? { uid: unprivilegedId('-u'), gid: unprivilegedId('-g') } : undefined
@@ -74,9 +75,12 @@ export async function createPostgresDirectory(
   }
 }
 
-/** Starts a server. `settings` such as `fsync=on` override the defaults for tests. */
-export async function startPostgres(settings: readonly string[] = []): Promise<PostgresServer> {
-  const directory = await createPostgresDirectory()
+/** Starts a server with its files below `parent`. `settings` such as `fsync=on` override the defaults for tests. */
+export async function startPostgres(
+  settings: readonly string[] = [],
+  parent?: string,
+): Promise<PostgresServer> {
+  const directory = await createPostgresDirectory(undefined, parent)
   await directory.initialize('data', 'password')
   const port = await freePorts(1)
   const flags = [...SETTINGS, `port=${port}`, ...settings].flatMap((setting) => ['-c', setting])

@@ -1,4 +1,5 @@
 /** A PostgreSQL server on which the test files of one process create their databases. */
+import { statfs } from 'node:fs/promises'
 import { queryOnce } from './postgres-cluster.ts'
 import { startPostgres } from './postgres-server.ts'
 
@@ -20,9 +21,15 @@ const UNUSED_DATABASES = `
   except select datname from pg_stat_activity
   except select database from pg_prepared_xacts`
 
+const CONCURRENT_DROPS = 4
+
+const MEMORY_FOLDER = '/dev/shm'
+/** The databases of one file can take a gigabyte, and several files run at once. */
+const FREE_BYTES_MIN = 8 * 2 ** 30
+
 /** Starts a server. `settings` override the defaults for tests. */
 export async function startSharedServer(settings: readonly string[] = []): Promise<SharedServer> {
-  const server = await startPostgres(settings)
+  const server = await startPostgres(settings, await findMemoryFolder())
   const [version] = await queryOnce<{ hasStrategies: boolean }>(
     server.url,
     `select current_setting('server_version_num')::int >= 150000 as "hasStrategies"`,
@@ -37,12 +44,22 @@ export async function startSharedServer(settings: readonly string[] = []): Promi
       return new URL(name, server.url).href
     },
     async dropDatabases() {
-      for (const { name } of await queryOnce<{ name: string }>(server.url, UNUSED_DATABASES)) {
+      const unused = await queryOnce<{ name: string }>(server.url, UNUSED_DATABASES)
+      const queue = unused.filter(({ name }) => created.delete(name)).values()
+      const drain = async (): Promise<void> => {
         // A database that cannot be dropped, such as one with a subscription, only costs time.
-        if (created.delete(name))
+        for (const { name } of queue)
           await queryOnce(server.url, `drop database ${name}`).catch(() => {})
       }
+      await Promise.all(Array.from({ length: CONCURRENT_DROPS }, drain))
     },
     stop: () => server.stop(),
   }
+}
+
+/** Returns a folder in memory if there is ample room. On a disk, dropping one database can take half a second. */
+async function findMemoryFolder(): Promise<string | undefined> {
+  const { bavail, bsize } = await statfs(MEMORY_FOLDER).catch(() => ({ bavail: 0, bsize: 0 }))
+  const freeBytes = Math.min(bavail * bsize, process.availableMemory())
+  return freeBytes >= FREE_BYTES_MIN ? MEMORY_FOLDER : undefined
 }
