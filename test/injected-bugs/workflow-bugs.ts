@@ -22,7 +22,7 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'journal-after-commit',
     'A transaction commits, and the journal is saved afterward.',
-    patch('run.ts', 'tx.beforeCommit(statement)', 'void statement'),
+    patch('run.ts', 'save: ({ save }) => toStatements(save)', 'save: () => []'),
     patch(
       'run.ts',
       'if (prepared !== undefined) return',

@@ -23,7 +23,7 @@ import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { createRoles } from './documented-roles.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
 import { TEMPLATES } from './pglite-template.ts'
-import { type SharedServer, startSharedServer } from './shared-server.ts'
+import { type SharedServer, startSharedServer } from './database-server.ts'
 
 /** A connection pool for a database that belongs to one test. */
 export type FreshDatabase = ConnectionPool & AsyncDisposable & { readonly url: string | undefined }

@@ -234,18 +234,12 @@ export class AttemptRig implements AsyncDisposable {
     await this.wait(6)
   }
 
-  /** Retries a job or a run as an operator. */
-  async retry(): Promise<void> {
+  /** Retries the run, or the jobs whose errors contain a text, as an operator. */
+  async retry(error = 'HF_OUTCOME_UNKNOWN'): Promise<void> {
     const operator = { actor: 'test' }
-    const unfiltered = { id: undefined, status: undefined, tenant: undefined, error: undefined }
+    const filter = { id: undefined, status: undefined, tenant: undefined, error }
     if (this.#kind.includes('step')) await retryRun(this.db, RUN, operator)
-    else
-      await changeJobs(
-        this.db,
-        'retry',
-        { ...unfiltered, name: 'main', thresholds: '{}' },
-        operator,
-      )
+    else await changeJobs(this.db, 'retry', { ...filter, name: 'main', thresholds: '{}' }, operator)
     await this.time.notify()
   }
 

@@ -189,6 +189,32 @@ for (const kind of ['job', 'step'] as const)
       })
     }
 
+    for (const run of [untilAborted, hang])
+      test(`with one attempt waits for an operator after a timeout (${run.name})`, async () => {
+        await using rig = await startRig(kind, { run, retry: { maxAttempts: 1 } })
+        await rig.time.advance(5_000, 9)
+        await rig.assertState({ status: 'parked', starts: 1, failures: 1 })
+        assert.deepEqual(await rig.lines(), [])
+      })
+
+    test('can return `fail` after its timeout, but a deploy fails nothing', async () => {
+      await using rig = await startRig(kind, {
+        run: (context) => untilAborted(context).catch(() => context.fail('it may have been sent')),
+      })
+      await rig.deploy()
+      await rig.wait(10)
+      await rig.assertState({ status: 'failed', starts: 2, failures: 1 })
+    })
+
+    test('keeps its errors in the history while it polls', async () => {
+      await using rig = await startRig(kind, {
+        run: ({ retryAfter }, start) => (start === 4 ? chargeCard() : retryAfter(500)),
+      })
+      await rig.wait(14)
+      const attempts = (await rig.read()).history.map(({ attempt }) => attempt)
+      assert.deepEqual(attempts, [1, 2, 3, 4, 5, 6, 7, 8, 9, rig.starts.length])
+    })
+
     test('with one attempt starts again if its own code asks for that', async () => {
       await using rig = await startRig(kind, {
         run: ({ retryAfter }, start) => (start === 1 ? retryAfter('1s') : undefined),
@@ -198,3 +224,23 @@ for (const kind of ['job', 'step'] as const)
       await rig.assertState({ status: 'completed', starts: 2 })
     })
   })
+
+for (const run of [chargeCard, hang])
+  test(`a job with one attempt is parked if \`complete\` fails (${run.name}), and no broad retry repeats it`, async () => {
+    await using rig = await startRig('complete', { run, retry: { maxAttempts: 1 } })
+    await rig.time.advance(5_000, 3)
+    await rig.retry('')
+    await rig.assertState({ status: 'parked', starts: 1, failures: 1 })
+    assert.deepEqual([await rig.lines(), rig.errors.length], [[], 1])
+  })
+
+test('a job that times out just before a shutdown is not retried while its process may be running it', async () => {
+  await using rig = await startRig('job', { run: hang })
+  await rig.wait(10)
+  void rig.worker.host.drain()
+  await rig.addWorker()
+  await rig.wait(18)
+  await rig.assertState({ status: 'running', starts: 1, failures: 1 })
+  await rig.wait(6)
+  assert.deepEqual(rig.starts, [1, 2])
+})

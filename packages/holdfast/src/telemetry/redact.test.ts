@@ -114,3 +114,16 @@ test('an error keeps the first few errors that it combines, without their row va
   assert.match(json, /host 0.*host 3.*close failed/)
   assert.doesNotMatch(json, /ada@|host 4/)
 })
+
+test('a secret is removed from an assignment, a list, a header and a query', () => {
+  for (const text of [
+    'bearer s3cr3t-s3cr3t',
+    "password = 's3cr3t'",
+    'password="a s3cr3t"',
+    '{"cardNumber":"s3cr3t"}',
+    '{"set-cookie":["sid=s3cr3t"]}',
+    'x-api-key: s3cr3t',
+    '/maps?key=s3cr3t',
+  ])
+    assert.doesNotMatch(redactText(text), /s3cr3t/)
+})

@@ -36,17 +36,18 @@ const PAYLOAD_NAME =
 const PAYLOAD_OBJECT_NAME = /^(event|events|state)$/
 
 const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
-  [/\b(Bearer|Basic) (?![a-z]+\b(?![\w+/=~-]))[\w.+/=~-]{8,}/g, `$1 ${REDACTED}`],
+  [/\b([Bb]earer|Basic) (?![a-z]+\b(?![\w+/=~-]))[\w.+/=~-]{8,}/g, `$1 ${REDACTED}`],
   [/\beyJ[\w-]{4,}\.[\w.-]*/g, REDACTED],
   // A password can contain a slash, but `http://host:80/@name` has none. The search for the `@`
   // ends at the next URL, which keeps the time linear.
   [/(?!(?<=https?):\/\/[^\s/@]*:\d+\/)(:\/\/[^\s:/]*:)(?:(?!:\/\/)\S)+@/g, `$1${REDACTED}@`],
-  // A quoted value in JSON, in JSON within a JSON string, or in the output of `util.inspect`.
+  // A quoted value in an assignment, in JSON, in JSON within a JSON string, or in the output of `util.inspect`.
   [
-    /((?:passw(?:or)?d|passphrase|secret|token|authorization|cookie|(?:api|access|private|secret)[_-]?key)\\?["']?\s*:\s*(\\?["']))(?:(?!\2)(?:\\.|[^\\]))*/gi,
+    /((?:passw(?:or)?d|passphrase|secret|token|authorization|cookie|card_?number|(?:api|access|private|secret)[_-]?key)\\?["']?\s*[:=]\s*(?:\[\s*)?(\\?["']))(?:(?!\2)(?:\\.|[^\\]))*/gi,
     `$1${REDACTED}`,
   ],
   [/(password|secret|token|api[_-]?key)=[^\s&]+/gi, `$1=${REDACTED}`],
+  [/(x-api-key: |[?&]key=)[^\s&]+/gi, `$1${REDACTED}`],
   // Drizzle quotes the statement and its parameters, whatever the cause of the failure is.
   [/Failed query: [^]*/, `Failed query: ${REDACTED}`],
 ]

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { afterAllFiles, betweenFiles } from '../../../support/databases.ts'
-import { type SharedServer, startSharedServer } from '../../../support/shared-server.ts'
+import { type SharedServer, startSharedServer } from '../../../support/database-server.ts'
 import { type ExtraTables, MoveRig, type RigDatabase } from './rig.ts'
 
 /** By default, a server starts a replication worker only every 5 seconds. */

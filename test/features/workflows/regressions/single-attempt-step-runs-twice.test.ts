@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
+import { runCli } from '../../../support/command-line.ts'
 import { untilAborted } from '../../../conformance/attempts/rig.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { begin } from '../planner-rig.ts'
@@ -40,6 +41,9 @@ test('a pivot with one attempt waits for an operator after a deploy, even if it 
 
   const reason = await eventually(async () => (await next.workflows.get(payout, 'p1'))?.stuckReason)
   assert.match(reason, /Step 'wire' needs an operator: HF_OUTCOME_UNKNOWN/)
+  const retryAll = ['workflows', 'retry', 'payout', '--all', '--yes', '--reason=outage']
+  const { out } = await runCli([...retryAll, 'test/features/jobs/regressions/letters'], environment)
+  assert.match(out, /Left out 1 run/)
   assert.deepEqual(attempts, [1])
 })
 

@@ -105,7 +105,12 @@ export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
   let error = thrown
   for (let depth = 0; depth < CAUSE_DEPTH_MAX && isError(error); depth += 1) {
     if (isHoldfastError(error)) break
-    error = error.cause
+    try {
+      error = error.cause
+    } catch {
+      // A getter that throws must not keep the error from being handled.
+      return undefined
+    }
   }
   return isHoldfastError(error) ? error : undefined
 }

@@ -103,6 +103,7 @@ function formatJob(job: ListedJob): string {
   const parts = [
     id,
     job.isCanceled && status === 'running' ? 'canceling' : status,
+    job.version > 1 && `version ${job.version}`,
     account && `account ${account}`,
     job.key && `key ${job.key}`,
     progress && `${progress.done}/${progress.total ?? '?'}`,

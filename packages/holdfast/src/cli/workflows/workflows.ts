@@ -157,8 +157,15 @@ async function changeAll(
   const { service, name } = await findQueue(system, 'workflow', given)
   if (!json) await printOverridesOf(system, 'workflow', { service, name })
   const filter = { name, status, tenant, error, limit: COUNT_MAX + 1 }
-  const runs = await runOnService(system, service, 'workflows.list', filter)
-  if (runs.length > COUNT_MAX) throw usageError(`over ${COUNT_MAX} runs match. Narrow the filter`)
+  const found = await runOnService(system, service, 'workflows.list', filter)
+  if (found.length > COUNT_MAX) throw usageError(`over ${COUNT_MAX} runs match. Narrow the filter`)
+  const mayRepeatEffects = action === 'retry' && error !== 'HF_OUTCOME_UNKNOWN'
+  const runs = found.filter(({ isOutcomeUnknown }) => !(mayRepeatEffects && isOutcomeUnknown))
+  if (!json && runs.length < found.length)
+    print(
+      `Left out ${plural(found.length - runs.length, 'run')} whose step may have taken effect. ` +
+        'Those need their IDs, or `--error HF_OUTCOME_UNKNOWN`.',
+    )
   const workflow = { service: service.name, name }
   const results: { id: string; outcome: string }[] = []
   await withOperations(system, service, async (run) => {

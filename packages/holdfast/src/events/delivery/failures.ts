@@ -1,6 +1,7 @@
 /**
  * Tells an outage of a consumer from the error of one event. `classifyError` says what the latter means.
  */
+import { toStorableLines } from '../../execution/background/index.ts'
 import { classifyError } from '../../execution/work/index.ts'
 import { exponentialBackoffMs } from '../../base/async/index.ts'
 import { type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
@@ -75,5 +76,5 @@ export function formatFailure(failure: unknown): string {
   const text = isHoldfastError(failure)
     ? `${failure.code}: ${failure.detail}`
     : `HF_EVENT_UNDELIVERED: ${isError(failure) ? failure.name : typeof failure}`
-  return text.slice(0, ERROR_LENGTH_MAX).toWellFormed()
+  return toStorableLines(text.slice(0, ERROR_LENGTH_MAX))
 }

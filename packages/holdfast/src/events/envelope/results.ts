@@ -1,7 +1,7 @@
 /**
  * The consumer's answer for each event of a batch that it has not completed (`docs/reference/wire-protocol.md`).
  */
-import { replaceUnstorable } from '../../execution/background/index.ts'
+import { toStorableLines } from '../../execution/background/index.ts'
 import type { AttemptOrigin } from '../../execution/work/index.ts'
 import { escapeText, HoldfastError, isCode } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
@@ -89,7 +89,7 @@ export function readResults(
 function readOrigin(origin: unknown): AttemptOrigin {
   const read = (name: keyof AttemptOrigin, charsMax = DETAIL_CHARS_MAX): string | undefined => {
     const value: unknown = Object(origin)[name]
-    return typeof value === 'string' ? replaceUnstorable(value.slice(0, charsMax)) : undefined
+    return typeof value === 'string' ? toStorableLines(value.slice(0, charsMax)) : undefined
   }
   return {
     worker: read('worker'),

@@ -9,7 +9,7 @@ export { type DueAt, IdleBackoff } from './idle-backoff.ts'
 export { CORE_HEARTBEATS, type DueWork, type Heartbeat } from './stored-work.ts'
 export {
   describeError,
-  replaceUnstorable,
+  toStorableLines,
   StoredValues,
   toStoredKey,
   toStoredText,

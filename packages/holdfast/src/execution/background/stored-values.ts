@@ -2,6 +2,7 @@
  * Validates the application's values that background work stores, and reads them back.
  */
 import { hash } from 'node:crypto'
+import { toServerEncoding } from '../../db/index.ts'
 import {
   type Code,
   escapeText,
@@ -193,11 +194,16 @@ function summarizeError(error: unknown, depth: number): string {
 
 /** Shortens and escapes text from an untrusted source. */
 export function toStoredText(text: string): string {
-  return escapeText(text.slice(0, MESSAGE_CHARS_MAX).toWellFormed())
+  return toServerEncoding(escapeText(text.slice(0, MESSAGE_CHARS_MAX).toWellFormed()))
+}
+
+/** Makes diagnostic text storable, without shortening it or joining its lines. */
+export function toStorableLines(text: string): string {
+  return toServerEncoding(replaceUnstorable(text))
 }
 
 /** Replaces NUL and lone surrogates, which PostgreSQL cannot store as text, with U+FFFD. */
-export function replaceUnstorable(text: string): string {
+function replaceUnstorable(text: string): string {
   return text.toWellFormed().replaceAll('\0', '\uFFFD')
 }
 

@@ -10,7 +10,7 @@
  *   R3. A function that can see its signal, and returns after an abort, may have stopped early. Its result is
  *       therefore discarded. A function that never looks at its signal has finished its work when it returns.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { TimedSignal, type Timers } from '../../base/world/index.ts'
 
 /** The time that an attempt has to save its work once it is being handed over to another worker. */
@@ -66,9 +66,9 @@ export class InterruptedError extends HoldfastError {
   readonly reason: Interruption
 
   /** `subject` names the work, as in `job 'welcome'`. */
-  constructor(subject: string, reason: Interruption, suffix = '') {
+  constructor(subject: string, reason: Interruption, suffix = '', cause?: unknown) {
     const code = reason === 'timeout' ? 'HF_ATTEMPT_TIMEOUT' : 'HF_JOB_INTERRUPTED'
-    super(code, { detail: `${subject} ${RULES[reason].detail}${suffix}` })
+    super(code, { detail: `${subject} ${RULES[reason].detail}${suffix}`, cause })
     this.reason = reason
   }
 }
@@ -146,21 +146,24 @@ export class FunctionRunner {
     if (this.#interruptions.size > 0) throw this.createError()
     this.#state = 'running'
     this.#after(timeoutMs, () => this.interrupt('timeout'))
+    let cause: unknown
     try {
       const result = await Promise.race([work(), this.#graceEnded.promise])
-      if ([...this.#interruptions].every((reason) => this.#keepsResult(reason))) return result
+      if ([...this.#interruptions].every((reason) => this.#keepsResult(reason, result)))
+        return result
     } catch (error) {
       // After an abort, a library throws an error of its own, which would look like a failure.
       if (this.#interruptions.size === 0) throw error
+      if (!(error instanceof InterruptedError)) cause = error
     } finally {
       if (this.#state === 'running') this.#state = 'returned'
       for (const cancel of this.#cancelTimers) cancel()
     }
-    throw this.createError()
+    throw this.createError(cause)
   }
 
   /** Returns the error that says why the function can do nothing more. */
-  createError(): HoldfastError {
+  createError(cause?: unknown): HoldfastError {
     const [reason] = this.#interruptions
     if (reason === undefined)
       return new HoldfastError('HF_JOB_INTERRUPTED', {
@@ -170,10 +173,12 @@ export class FunctionRunner {
       this.#state === 'abandoned'
         ? ', but its function has ignored `signal` and is still running'
         : ''
-    return new InterruptedError(this.#subject, reason, suffix)
+    return new InterruptedError(this.#subject, reason, suffix, cause)
   }
 
-  #keepsResult(reason: Interruption): boolean {
+  #keepsResult(reason: Interruption, returned: unknown): boolean {
+    // A timeout is a failure anyway, and the function may know that a retry is not safe. A deploy must fail no work.
+    if (reason === 'timeout' && isHoldfastError(returned, 'HF_FAIL_REQUESTED')) return true
     const { result } = RULES[reason]
     return result === 'kept' || (result === 'kept-unless-observed' && !this.#abort.isObserved)
   }

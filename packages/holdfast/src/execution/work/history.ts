@@ -4,13 +4,14 @@
  * Invariants:
  *   H1. A record is written by the statement that ends its attempt, so work that succeeds at once writes none.
  *   H2. Each start that does not succeed adds a record. The latest record therefore says how often the work has begun.
- *   H3. A history keeps its first records, which usually show the cause, and its latest ones.
+ *   H3. A history keeps its first records, which usually show the cause, and its latest ones. Once it is full,
+ *       a `retryAfter` replaces the one before it, so that polling does not push out the errors.
  */
 import { LEASE_EXPIRED } from './lease-duration.ts'
 import { epochMs } from '../../db/index.ts'
 import type { Code } from '../../base/errors/index.ts'
 import { redactStack } from '../../telemetry/index.ts'
-import { describeError, replaceUnstorable } from '../background/index.ts'
+import { describeError, toStorableLines } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { errorCodeOf, unwrapError } from './classify-error.ts'
 
@@ -45,7 +46,7 @@ export function originOf(
   thrown: unknown,
   traceId: string | undefined,
 ): AttemptOrigin {
-  const stack = replaceUnstorable(redactStack(thrown)) || undefined
+  const stack = toStorableLines(redactStack(thrown)) || undefined
   return { worker: worker?.name, release: worker?.release, stack, traceId }
 }
 
@@ -75,15 +76,19 @@ export function appendRecord(
   record: AttemptRecord,
 ): readonly AttemptRecord[] {
   const all = [...(history ?? []), record]
-  return all.length > RECORDS.max ? all.toSpliced(RECORDS.first, 1) : all
+  if (all.length <= RECORDS.max) return all
+  const isPolling = all.slice(-2).every(({ code }) => code === 'HF_RETRY_REQUESTED')
+  return all.toSpliced(isPolling ? -2 : RECORDS.first, 1)
 }
 
 /** Returns the SQL for `appendRecord`. The arguments are `jsonb` expressions, and a null record changes nothing. */
 export const appendRecordSql = (history: string, record: string): string => `
   case
     when ${record} is null then ${history}
-    when jsonb_array_length(${history}) >= ${RECORDS.max} then (${history} - ${RECORDS.first}) || ${record}
-    else coalesce(${history}, '[]') || ${record}
+    when coalesce(jsonb_array_length(${history}), 0) < ${RECORDS.max} then coalesce(${history}, '[]') || ${record}
+    when 'HF_RETRY_REQUESTED' = all(array[${history} -> -1 ->> 'code', ${record} ->> 'code'])
+      then (${history} - (${RECORDS.max} - 1)) || ${record}
+    else (${history} - ${RECORDS.first}) || ${record}
   end`
 
 /**

@@ -25,6 +25,8 @@ export interface RetryState {
   readonly jitter: number
   /** True if the attempt has called a function that `maxAttempts: 1` allows to start only once. */
   readonly hasUsedOnlyStart?: boolean
+  /** True if the function has succeeded, and the error has occurred while its result was being saved. */
+  readonly hasReturned?: boolean
 }
 
 /** Work that Holdfast has turned away, and a parked item, resume within this time after a repair. */
@@ -45,15 +47,19 @@ export function afterAttempt(
     text ?? (isHoldfastError(cause, 'HF_FAIL_REQUESTED') ? cause.detail : describeError(cause))
   const code = errorCodeOf(cause)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
-  if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure: true }
+  const isFailure = errorClass === 'failed' || errorClass === 'permanent'
+  // Only the function itself can say that it has not succeeded, by throwing or with `fail` or `retryAfter`.
+  const hasThrown = isFailure && code !== 'HF_ATTEMPT_TIMEOUT' && state.hasReturned !== true
+  const isAnswer = hasThrown || code === 'HF_FAIL_REQUESTED' || errorClass === 'postponed'
+  if (state.hasUsedOnlyStart === true && !isAnswer) return { ...parkInterrupted(error), isFailure }
+  if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure }
   if (errorClass === 'failed')
-    return { ...afterFailure(state, retryAfterMs, error), code, isFailure: true }
+    return { ...afterFailure(state, retryAfterMs, error), code, isFailure }
   if (errorClass === 'postponed') {
     // The request of an event's handler reaches the sender as `retryAfterMs`.
     const due = cause instanceof RetryRequest ? cause.due : { inMs: retryAfterMs }
     return { ...retryAt(state, due, text ?? ''), code }
   }
-  if (state.hasUsedOnlyStart === true) return parkInterrupted(code)
   if (cause instanceof InterruptedError && cause.reason === 'handover')
     return { status: 'ready', code }
   const backoffMs = Math.min(recheckMs(state), state.retry.maxDelayMs)
@@ -84,11 +90,9 @@ function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error: string):
   }
 }
 
-/** Parks work whose only start has ended without an outcome. `cause` is the code with which it has ended. */
+/** Parks work whose only start has ended without an outcome. `cause` says how it has ended. */
 export function parkInterrupted(cause: string): Release & { readonly error: string } {
-  const detail =
-    `it was interrupted (${cause}), and \`maxAttempts: 1\` forbids a second start. ` +
-    'Find out whether it took effect before you retry it'
+  const detail = `\`maxAttempts: 1\` forbids a second start. Check before you retry it. It has ended with ${cause}`
   const error = new HoldfastError('HF_OUTCOME_UNKNOWN', { detail })
   return { status: 'parked', error: describeError(error), code: error.code }
 }

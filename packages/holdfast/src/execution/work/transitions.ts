@@ -99,7 +99,7 @@ export interface Release {
  * Releases an item whose function has ignored a shutdown. That function ends only with its process, so the item
  * keeps its place in the limits, and is not started again, until the process has had time to exit.
  */
-export const UNTIL_PROCESS_ENDS: Release = { status: 'running', due: { inMs: 15_000 } }
+export const UNTIL_PROCESS_ENDS = { status: 'running', due: { inMs: 15_000 } } as const
 
 /** The columns of a `Release` that `toReleaseRow` has converted, for `json_to_record`. */
 export const RELEASE_COLUMNS = `to_status text, at_ms float8, in_ms float8, new_error text,

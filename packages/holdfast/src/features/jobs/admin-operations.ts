@@ -62,7 +62,8 @@ const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const NOT_RETRIED =
   'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, ' +
-  'and the failed jobs of workflows, which need `holdfast workflows retry`.'
+  'and the failed jobs of workflows, which need `holdfast workflows retry`. ' +
+  'Jobs that may have taken effect need their IDs, or `--error HF_OUTCOME_UNKNOWN`.'
 
 /** The operations by name. */
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {

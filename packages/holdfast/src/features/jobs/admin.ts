@@ -25,6 +25,7 @@ import {
   BATCH_ROWS,
   CANCEL_SQL,
   cooldownEndSql,
+  IS_OUTCOME_UNKNOWN_SQL,
   isStuckSql,
   lockStatement,
   RETRY_SQL,
@@ -52,6 +53,8 @@ export interface JobSummary {
   readonly account: string
   readonly key: string
   readonly status: JobStatus
+  /** The version of its input. */
+  readonly version: number
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
   readonly isBreakerOpen: boolean
@@ -128,7 +131,9 @@ const CAN_CANCEL = '(expires_at is null and not is_canceled)'
 const IS_SELECTED = {
   retry: `${MATCHES}
     and ${CAN_RETRY}
-    and (status in ('parked', 'failed') or started_at is not null or $2 is not null)`,
+    and (status in ('parked', 'failed') or started_at is not null or $2 is not null)
+    -- A job that may have taken effect is repeated only if the operator names the job or that error.
+    and (not ${IS_OUTCOME_UNKNOWN_SQL} or $2 is not null or $5 = 'HF_OUTCOME_UNKNOWN')`,
   cancel: `${MATCHES} and ${CAN_CANCEL}`,
 }
 
@@ -141,6 +146,7 @@ const IS_SELECTED = {
  */
 const LIST_SQL = `
   select name, id::text, tenant, account, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
+    version,
     split_part(context->>'traceparent', '-', 2) as "traceId",
     ${epochMs('enqueued_at')} as "enqueuedAtMs",
     ${epochMs('started_at')} as "startedAtMs",

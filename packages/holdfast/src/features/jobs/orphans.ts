@@ -43,16 +43,17 @@ export const JOB_ORPHANS: OrphanSource = {
   select: () => SELECT_ORPHANS,
   describe({ name, version, types, schema }) {
     const prefix = version > 1 ? `version ${version} of the` : 'the'
+    const affected = version > 1 ? 'those that no worker takes' : 'them'
     if (name.startsWith(WORKFLOW_JOB_PREFIX)) {
       const workflow = name.slice(WORKFLOW_JOB_PREFIX.length)
       return {
         subject: `${prefix} workflow '${workflow}'`,
-        discard: `list the runs with \`holdfast workflows list --name ${workflow}\`, and \`abandon\` them`,
+        discard: `list the runs with \`holdfast workflows list --name ${workflow}\`, and \`abandon\` ${affected}`,
       }
     }
     const steps = types.map((type) =>
       type === 'job'
-        ? `list the jobs with \`holdfast jobs list --name ${name}\`, and \`cancel\` them`
+        ? `list the jobs with \`holdfast jobs list --name ${name}\`, and \`cancel\` ${affected}`
         : `run \`delete from ${schema}.job_schedule where name = '${name}'\``,
     )
     const subject = name.startsWith(scheduleJobName(''))

@@ -4,7 +4,7 @@
 import { types } from 'node:util'
 import { serializeWork, toSchemaInput } from '../../model/serialization/index.ts'
 import { HoldfastError } from '../../base/errors/index.ts'
-import { replaceUnstorable, StoredValues } from '../../execution/background/index.ts'
+import { toStorableLines, StoredValues } from '../../execution/background/index.ts'
 import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
 
 /** The checks for the values of jobs, which throw HF_JOB_INVALID. */
@@ -83,5 +83,5 @@ export function encodeProgress(progress: JobProgress): string {
     throw invalidValue(
       `the message of a progress must be text of at most ${MESSAGE_CHARS_MAX} characters`,
     )
-  return JSON.stringify({ ...progress, message: progress.message && replaceUnstorable(message) })
+  return JSON.stringify({ ...progress, message: progress.message && toStorableLines(message) })
 }

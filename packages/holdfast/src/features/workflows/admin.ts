@@ -14,7 +14,7 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
-import { CANCEL_SQL, RETRY_SQL } from '../../execution/work/index.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, RETRY_SQL } from '../../execution/work/index.ts'
 import {
   type CancelWorkflowResult,
   WORKFLOW_JOB_PREFIX,
@@ -43,6 +43,8 @@ export interface WorkflowSummary extends RunName {
   /** The last error of a step in progress, or why the run is parked or was compensated. */
   readonly error: string | null
   readonly stuckReason: string | null
+  /** True if a step with one attempt may have taken effect, and waits for an operator to find out. */
+  readonly isOutcomeUnknown?: boolean
   /** The number of events that no wait has taken. */
   readonly events: number
   /** The trace that started the run, to which its steps belong. */
@@ -107,6 +109,7 @@ const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 /** The columns of a `WorkflowSummary`. */
 const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error,
   ${STUCK_REASON_SQL} as "stuckReason",
+  ${IS_OUTCOME_UNKNOWN_SQL} as "isOutcomeUnknown",
   coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,
   (select count(*)::int from hf.workflow_event where run = job.id) as events,
   split_part(context->>'traceparent', '-', 2) as "traceId",

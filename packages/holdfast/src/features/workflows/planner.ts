@@ -267,9 +267,11 @@ class Planner {
 
   /** Parks the run if a step or a compensation has stopped, and will not be retried without an operator. */
   #parkForOperator(): Next | undefined {
-    const halted = this.#journal.failingEntries.find(
+    const all = this.#journal.failingEntries.filter(
       ({ setback, kind }) => setback.retryAtMs === undefined && kind !== 'wait',
     )
+    // A retry of the run repeats every halted step, so the operator must see one that may have taken effect.
+    const halted = all.find(({ setback }) => setback.code === 'HF_OUTCOME_UNKNOWN') ?? all[0]
     if (halted === undefined) return undefined
     const subject = `${halted.compensating ? 'The compensation of step' : 'Step'} '${halted.name}'`
     const reason = `${subject} needs an operator: ${halted.setback.error}`

@@ -175,7 +175,7 @@ function toSuccess(value: unknown): StepOutcome {
   } catch (error) {
     const message =
       `${describeProblem(error)}. The step has run, ` +
-      `so record that with \`holdfast workflows retry --assume succeeded\``
+      `so record that with \`holdfast workflows retry --assume succeeded --result JSON\``
     return { kind: 'mistake', message }
   }
 }
