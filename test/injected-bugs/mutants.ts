@@ -350,7 +350,7 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/events/envelope/retention.ts',
-        original: 'ageMs <= EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX',
+        original: 'ageMs <= DELIVERABLE_MS',
         replacement: 'ageMs <= Infinity',
       },
     ],

@@ -172,8 +172,9 @@ for (const ending of ['throws', 'fails', 'hangs'])
         await sleep(1_000)
         await rig.cluster.restartDatabase(() => sleep(45_000))
         await sleep(10_000)
-        assert.deepEqual([runs, await rig.count(`status = 'failed' and failures = 1`)], [1, 1])
-        assert.deepEqual(await rig.lines(), hasOnFailed ? ['failed'] : [])
+        const status = ending === 'hangs' ? 'parked' : 'failed'
+        assert.deepEqual([runs, await rig.count(`status = '${status}' and failures = 1`)], [1, 1])
+        assert.deepEqual(await rig.lines(), hasOnFailed && status === 'failed' ? ['failed'] : [])
       }
       await simulateJobs(send, script, { allowed: /rejected|`timeout`/ })
     })
