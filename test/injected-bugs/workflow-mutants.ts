@@ -52,8 +52,8 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [
       patch(
         'outcomes.ts',
-        'function recordInterruptions(journal: Journal): void {',
-        `function recordInterruptions(journal: Journal): void {
+        '} = lastClaim ?? {}',
+        `} = lastClaim ?? {}
   for (const each of journal.entries) journal.set(each, { compensatedAtMs: undefined })`,
       ),
     ],
