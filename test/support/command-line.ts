@@ -99,11 +99,9 @@ function capture(stream: NodeJS.WriteStream, name: 'out' | 'errors'): NodeJS.Wri
 }
 
 function withoutStackTrace(result: CliResult): CliResult {
-  assert.doesNotMatch(
-    result.out + result.errors,
-    /^\s+at .*:\d+:\d+\)?$/m,
-    'no stack trace is shown',
-  )
+  // The history of a job or a step has the stored stacks of the application's errors.
+  const out = result.out.replaceAll(/^Unsuccessful attempts.*\n(?: .*\n?)*/gm, '')
+  assert.doesNotMatch(out + result.errors, /^\s+at .*:\d+:\d+\)?$/m, 'no stack trace is shown')
   return result
 }
 

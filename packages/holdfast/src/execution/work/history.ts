@@ -46,7 +46,9 @@ export function originOf(
   thrown: unknown,
   traceId: string | undefined,
 ): AttemptOrigin {
-  const stack = toStorableLines(redactStack(thrown)) || undefined
+  // Work can poll with `retryAfter` many times, and nothing has gone wrong there.
+  const frames = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED' ? '' : redactStack(thrown)
+  const stack = toStorableLines(frames) || undefined
   return { worker: worker?.name, release: worker?.release, stack, traceId }
 }
 
