@@ -4,7 +4,7 @@ import type { Patch } from '../injected-bugs/bug.ts'
 export const SHORT_RETENTIONS: readonly Patch[] = [
   {
     file: 'packages/holdfast/src/events/envelope/retention.ts',
-    original: 'EVENT_RETENTION_MS = 7 * 86_400_000',
+    original: 'EVENT_RETENTION_MS = EVENT_AGE_MS_MAX',
     replacement: 'EVENT_RETENTION_MS = 300_000',
   },
   {

@@ -143,7 +143,12 @@ test('the map shows an event that an override holds as held, and not as an error
   const atMs = sources.world.clock.wallMs()
   const tally = {}
   const subject = { service: 'lab', edge: 'lab>runs', event: 'lab.done', id: 'm3', key: '' }
-  const failure = { attempts: 0, retryInMs: 1_000, error: 'HF_OVERRIDE_ACTIVE: paused' }
+  const failure = {
+    attempts: 0,
+    retryInMs: 1_000,
+    error: 'paused',
+    code: 'HF_OVERRIDE_ACTIVE',
+  } as const
   countEvent({ type: 'event.delivery_failed', ...subject, ...failure }, atMs, [], () => tally)
   addSlices(sources.storage, [{ atMs, series: { 'lab>runs:done': tally } }])
 
