@@ -544,10 +544,12 @@ function crashes(open: Open, { table }: Driver): void {
     assert.equal(rig.takeStarted().length, 4)
     await rig.crash()
     await rig.enqueue('c')
-    rig.assertStarted('a c')
-    await rig.end('a')
+    // Their leases have expired together, so either suspect can be first.
+    const [first, second] = rig.running.has('a') ? (['a', 'b'] as const) : (['b', 'a'] as const)
+    rig.assertStarted(`${first} c`)
+    await rig.end(first)
     await rig.time.advance(SECOND)
-    rig.assertStarted('b')
+    rig.assertStarted(second)
   })
 
   test("after three crashes, the account's other items wait up to a minute", async () => {

@@ -59,3 +59,9 @@ for (const cause of ['a crash', 'an error'])
 
     assert.match(run.parkedReason, /The compensation of step 'wire' needs an operator/)
   })
+
+test('a pivot with one attempt that throws has an unknown outcome too', async () => {
+  const run = await begin((w) => w.step('wire', () => 1, { retry, pivot: true }))
+  await run.end('unknown')
+  assert.partialDeepStrictEqual(run.next, { kind: 'park', code: 'HF_OUTCOME_UNKNOWN' })
+})

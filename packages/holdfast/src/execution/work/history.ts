@@ -47,7 +47,9 @@ export function originOf(
   traceId: string | undefined,
 ): AttemptOrigin {
   // Work can poll with `retryAfter` many times, and nothing has gone wrong there.
-  const frames = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED' ? '' : redactStack(thrown)
+  const isPolling = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED'
+  // A simulated process has no `worker`. The paths in a stack would make its run differ between machines.
+  const frames = isPolling || worker === undefined ? '' : redactStack(thrown)
   const stack = toStorableLines(frames) || undefined
   return { worker: worker?.name, release: worker?.release, stack, traceId }
 }

@@ -21,7 +21,14 @@ import {
   toAttemptRecord,
 } from '../../execution/work/index.ts'
 import { assert, type Code } from '../../base/errors/index.ts'
-import { attemptOf, type Children, type Entry, type Journal, ON_COMPENSATED } from './journal.ts'
+import {
+  attemptOf,
+  type Children,
+  type Entry,
+  type Journal,
+  ON_COMPENSATED,
+  type Setback,
+} from './journal.ts'
 import type { Request } from './requests.ts'
 
 /** One attempt of a step or of its compensation. */
@@ -282,9 +289,11 @@ function recordError(
   const isExhausted = status === 'failed' || (isLimited && count >= request.retry.maxAttempts)
   // A call or a transaction is always safe to repeat. The function of a step may not be, so it keeps to its limit.
   const mayRetry = status !== 'failed' && !(isExhausted && entry.kind === 'step')
-  const setback = {
-    error,
-    code,
+  // A pivot that throws may have taken effect. With one attempt, its retry is as unsafe as after an interruption.
+  const isUnknown = !mayRetry && entry.startsOnlyOnce === true && journal.header.pivot === 'sent'
+  const setback: Setback = {
+    error: isUnknown ? parkInterrupted(error).error : error,
+    code: isUnknown ? 'HF_OUTCOME_UNKNOWN' : code,
     failures: count,
     sinceMs,
     retriedMs: next.retriedMs === undefined ? retriedMs : next.retriedMs + inMs,
