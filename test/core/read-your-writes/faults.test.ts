@@ -36,7 +36,7 @@ async function postAndRead(
 }
 
 for (const [name, options, isSharded, recorded] of [
-  ['replicas', {}, false, 2],
+  ['replicas', {}, false, 3],
   ['a faulty broker', { broker: 'faulty' }, false, 1],
   ['a sharded reader', {}, true, 3],
 ] as const) {
