@@ -40,7 +40,7 @@ for (const options of [{}, { broker: 'reliable' }] as const)
   test(`${'broker' in options ? 'through a broker' : 'over HTTP'}, the principal reaches the subscriber`, async () => {
     await findProtectedRun(
       {
-        recorded: 1,
+        recorded: 2,
         searchUpTo: byLevel({ push: 20, full: 4 }),
         isReached: ({ faultsFired }) => 'response-loss' in faultsFired,
       },
