@@ -265,7 +265,8 @@ export function resolveDelivery(
   if (onDeadLetter === 'skip' && retry === undefined)
     throw invalidDeclaration(
       where,
-      "`onDeadLetter: 'skip'` needs `retry`, such as `retry: { maxAttempts: 5 }`. By default, a failing event holds its key for up to 23 hours",
+      "`onDeadLetter: 'skip'` needs `retry`, such as `retry: { maxAttempts: 5 }`. " +
+        'By default, a failing event holds its key for up to 23 hours',
     )
   return {
     onDeadLetter,

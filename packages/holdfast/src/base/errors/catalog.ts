@@ -577,19 +577,25 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'an attempt exceeded its time limit',
-    fix: 'Raise the `timeout` that the message names, or split the work. An event has 10 seconds, so enqueue a job for longer work.',
+    fix:
+      'Raise the `timeout` that the message names, or split the work. ' +
+      'An event has 10 seconds, so enqueue a job for longer work.',
   },
   HF_LEASE_EXPIRED: {
     effect: 'unknown',
     status: 500,
     title: 'a worker stopped renewing its lease',
-    fix: 'Find out why the process has ended. If its code blocks the event loop, raise the option `lease` of `startWorker` or `serve`.',
+    fix:
+      'Find out why the process has ended. ' +
+      'If its code blocks the event loop, raise the option `lease` of `startWorker` or `serve`.',
   },
   HF_OUTCOME_UNKNOWN: {
     effect: 'unknown',
     status: 500,
     title: 'the work may or may not have taken effect',
-    fix: 'If it has not, retry it. If it has, run `holdfast jobs cancel` or `holdfast workflows retry --assume succeeded`.',
+    fix:
+      'If it has not, retry it. ' +
+      'If it has, run `holdfast jobs cancel` or `holdfast workflows retry --assume succeeded`.',
   },
   HF_FAIL_REQUESTED: {
     effect: 'none',
