@@ -22,7 +22,7 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'journal-after-commit',
     'A transaction commits, and the journal is saved afterward.',
-    patch('run.ts', 'save: ({ save }) => toStatements(save)', 'save: () => []'),
+    patch('run.ts', 'toStatements(save),\n    })', '[] })'),
     patch(
       'run.ts',
       'if (prepared !== undefined) return',
@@ -33,9 +33,9 @@ export const workflowBugs: readonly Bug[] = [
     'compensation-after-call',
     'A call and its compensation are recorded only after the call has returned.',
     patch(
-      'store.ts',
-      'let checkpoint = write(recentEntries)',
-      'let checkpoint = write(recentEntries.filter((each) => !each.isInFlight || each.isPivot || each.compensating))',
+      'stored-journal.ts',
+      'recentEntries.map(',
+      "recentEntries.filter((each) => each.step.state !== 'running' || each.isPivot).map(",
     ),
   ),
 ]

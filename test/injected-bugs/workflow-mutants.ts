@@ -54,7 +54,7 @@ export const workflowMutants: readonly Mutant[] = [
         'outcomes.ts',
         '} = lastClaim ?? {}',
         `} = lastClaim ?? {}
-  for (const each of journal.entries) journal.set(each, { compensatedAtMs: undefined })`,
+  for (const each of journal.entries) journal.set(each, { undo: undefined })`,
       ),
     ],
     killedBy: {
@@ -65,7 +65,7 @@ export const workflowMutants: readonly Mutant[] = [
   {
     number: 'M26',
     description: 'a call with an unknown outcome is not compensated',
-    patches: [patch('outcomes.ts', '...(mayHaveEffect && effect)', '')],
+    patches: [patch('outcomes.ts', 'else if (mayHaveEffect &&', 'else if (false &&')],
     killedBy: { file: PLANNER, test: 'P3: a call with an unknown outcome is compensated' },
   },
   {

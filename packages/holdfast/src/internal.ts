@@ -314,7 +314,6 @@ export {
   timelineOf,
   type TimelineStep,
   ON_COMPENSATED,
-  reportRace,
   reportUnreplayable,
   SIMULATED_CANCEL_SQL,
 } from './features/workflows/index.ts'

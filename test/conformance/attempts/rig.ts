@@ -257,10 +257,10 @@ export class AttemptRig implements AsyncDisposable {
     const [row = assert.fail()] = (await this.db.query<State>(`select ${COLUMNS} from hf.job`)).rows
     if (!this.#kind.includes('step')) return row
     const { status, entries } = await showRun(this.db, RUN)
-    const { setback, history = [] } = entries[0] ?? {}
+    const { setback, history = [] } = entries[0]?.step ?? {}
     return {
       ...row,
-      status: status === 'compensated' ? 'failed' : row.status,
+      status: status === 'compensated' || status === 'failed' ? 'failed' : row.status,
       failures: setback?.failures ?? 0,
       history,
     }

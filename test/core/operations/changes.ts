@@ -101,7 +101,7 @@ export const CHANGES: readonly Change[] = [
       await office.open(WORKFLOW.id, keyIn(0))
       await office.open('second', keyIn(1))
       await eventually(async () =>
-        assert.ok((await office.admin('workflows.show', WORKFLOW)).entries[0]?.setback),
+        assert.ok((await office.admin('workflows.show', WORKFLOW)).entries[0]?.step.setback),
       )
       return onWorkflow('retry')()
     },

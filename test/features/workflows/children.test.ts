@@ -112,22 +112,14 @@ function declareFanOut(version: 1 | 2, ran: unknown[], isHeld: () => boolean) {
 
 for (const engine of engines) {
   suite(`steps and children on ${engine.name}`, () => {
-    test('a child must belong to the service, and one with a pivot cannot be compensated', async () => {
-      const pay = workflow(media, database, {
-        ...defaults,
-        name: 'pay',
-        run: (w) => w.transaction('pay', ({ tx }) => log(tx, 'paid'), { pivot: true }),
-      })
+    test('a child must belong to the service', async () => {
       const flow = workflow(media, database, {
         ...defaults,
-        async run(w, input) {
-          await (input.id === 'a' ? w.child('pay', pay, input) : w.child('item', item, input))
-        },
+        run: (w, input) => w.child('item', item, input),
       })
-      await using rig = await JobRig.open(engine, { workflows: [flow, pay] })
-      for (const id of ['a', 'b']) await start(rig, flow, id)
-      assert.match((await until(rig, pay, 'stuck')).stuckReason ?? '', /compensate: false/)
-      const { stuckReason = '' } = await until(rig, flow, 'stuck', 'b')
+      await using rig = await JobRig.open(engine, { workflows: [flow] })
+      await start(rig, flow)
+      const { stuckReason = '' } = await until(rig, flow, 'stuck')
       assert.match(stuckReason, /is not in the service's `workflows`/)
       assert.deepEqual(await rig.lines(), [])
     })
@@ -357,6 +349,8 @@ for (const engine of engines) {
       await until(rig, parent, 'compensated')
       await rig.stop()
       assert.deepEqual(await rig.lines(), ['do', 'mark', 'undo'])
+      assert.equal(await countAfterPurge(), 2, 'a restart of the parent needs them')
+      await rig.db.query('update hf.job set expires_at = now()')
       assert.equal(await countAfterPurge(), 0)
     })
 

@@ -145,7 +145,10 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
       0,
     )
     const charge = (await details(rig)).entries.find(({ name }) => name === 'charge')
-    assert.match(charge?.output ?? '', /{"~date":"2030-01-31T12:00:00.000Z"}/)
+    assert.match(
+      charge?.step.state === 'succeeded' ? charge.step.output : '',
+      /{"~date":"2030-01-31T12:00:00.000Z"}/,
+    )
 
     assert.equal((await rig.until(booking, 't1')).status, 'completed')
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'confirm r7'])

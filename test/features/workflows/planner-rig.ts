@@ -2,7 +2,7 @@
  * Plans one run without I/O. The test chooses the time, and the outcome of each action.
  */
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
+import type { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
 import {
   type Action,
   recordInterruptions,
@@ -19,6 +19,10 @@ import {
   Replay,
   type ReplaySource,
 } from '../../../packages/holdfast/src/features/workflows/replay.ts'
+import {
+  toJournal,
+  writeCheckpoint,
+} from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
 import { encodeResult } from '../../../packages/holdfast/src/features/workflows/values.ts'
 import { service, type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { database, decisions, defaults, rooms, type Steps, trips } from './rig.ts'
@@ -73,7 +77,7 @@ export class PlannedRun {
 
   constructor(declared: Workflow) {
     this.#source = sourceOf(declared)
-    this.journal = Journal.of({ cycle: 0, timeoutMs: declared.timeoutMs })
+    this.journal = toJournal(JSON.stringify({ cycle: 0, timeoutMs: declared.timeoutMs }), null)
   }
 
   /** The names of the pending actions, such as `a` and `undo a`. */
@@ -83,8 +87,8 @@ export class PlannedRun {
     )
   }
 
-  get failure(): Journal['header']['failure'] {
-    return this.journal.header.failure
+  get failure(): Journal['failure'] {
+    return this.journal.failure
   }
 
   get isFinished(): boolean {
@@ -114,9 +118,8 @@ export class PlannedRun {
 
   /** Lets another worker continue from the stored journal. The pending actions are interrupted. */
   claim(atMs = this.nowMs): Promise<string[]> {
-    const { header, entries } = this.journal
     this.nowMs = atMs
-    this.journal = Journal.of(JSON.parse(JSON.stringify({ ...header, entries })))
+    this.journal = toJournal(writeCheckpoint(this.journal), null)
     this.#replay = undefined
     this.pending = []
     recordInterruptions(this.journal, atMs, null)
@@ -132,7 +135,7 @@ export class PlannedRun {
   /** Ends the pending actions in order, waits for a retry if nothing else is left, and returns the next actions. */
   async completeWith(...outcomes: readonly Outcome[]): Promise<string[]> {
     await this.end(...outcomes)
-    const isRetrying = this.next.kind === 'suspend' && this.journal.failingEntries.length > 0
+    const isRetrying = this.next.kind === 'suspend' && this.journal.failing.length > 0
     return isRetrying ? this.claim(this.wakeAtMs) : this.actions
   }
 
@@ -165,7 +168,7 @@ export class PlannedRun {
       now: { earliestMs: nowMs, latestMs: nowMs },
       mayStart: true,
       isInTransaction: false,
-      mayCommit: true,
+      mayBeUndone: false,
     })
     this.journal = journal
     this.#replay = planned.replay

@@ -33,9 +33,12 @@ async function beginAtPivot(options?: object): Promise<PlannedRun> {
 
 test('P2: a call is recorded with its input and its compensation before it is sent', async () => {
   const { journal } = await begin(twoAndPivot)
-  const { input, compensation, isInFlight } = journal.get('a') ?? {}
+  const { step, compensation } = journal.get('a') ?? {}
 
-  assert.deepEqual([input, compensation, isInFlight], ['{"item":"a"}', 'hotel.release', true])
+  assert.deepEqual(
+    [step?.input, compensation, step?.state],
+    ['{"item":"a"}', 'hotel.release', 'running'],
+  )
 })
 
 test('P2: every attempt repeats the stored input, unless none can have had an effect', async () => {
@@ -49,7 +52,7 @@ test('P2: every attempt repeats the stored input, unless none can have had an ef
     run.nowMs = HOUR_MS
     await run.deploy((w) => w.call('a', rooms.reserve, { item: 'corrected' }, undoable))
 
-    assert.equal(run.pending[0]?.entry.input, JSON.stringify({ item: expected }))
+    assert.equal(run.pending[0]?.entry.step.input, JSON.stringify({ item: expected }))
   }
 })
 
@@ -171,7 +174,7 @@ test('P5: a cancellation compensates a run whose function throws', async () => {
   run.cancelReason = 'canceled'
 
   assert.deepEqual(await run.claim(), ['undo c'])
-  assert.equal(run.pending[0]?.entry.compensating?.input, '{"item":"c1"}')
+  assert.equal(run.pending[0]?.entry.undo?.input, '{"item":"c1"}')
 })
 
 test('P4: an unknown pivot is repeated after a timeout and a cancellation', async () => {
@@ -385,8 +388,7 @@ test('a step that has lost a race is not retried after the function has returned
 
   assert.deepEqual(await run.end('pending', 'ok'), ['a'])
   assert.deepEqual(await run.end('failed'), [])
-  assert.deepEqual(await run.claim(48 * HOUR_MS), [])
-  assert.match(run.parkedReason, /The function has ended, but step 'a' has not/)
+  assert.ok(run.isFinished)
 })
 
 test("an event after a wait's timeout stays for the next wait, however late the worker is", async () => {
@@ -441,9 +443,9 @@ for (const outcome of ['ok', 'refused'] as const)
     await run.end('ok')
     assert.deepEqual(await run.claim(HOUR_MS), [])
     assert.match(run.parkedReason, /Step 'after' needs an operator: 'alert' ran after it failed/)
-    const [failing] = run.journal.failingEntries
+    const [failing] = run.journal.failing
     assert.ok(failing)
-    run.journal.set(failing, { setback: undefined, wasRefused: undefined })
+    run.journal.move(failing.entry, { state: 'ready', setback: undefined, effect: 'none' })
 
     assert.deepEqual(await run.claim(), ['after'])
     assert.deepEqual(await run.end(outcome), [])

@@ -404,7 +404,8 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
       await instance.drain()
 
       const { entries, startedAtMs } = await rig.show(id)
-      const dueInMs = (entries[0]?.dueAtMs ?? 0) - startedAtMs
+      const dueInMs =
+        (entries[0]?.step.state === 'sleeping' ? entries[0].step.dueAtMs : 0) - startedAtMs
       assert.ok(dueInMs >= 3_600_000 && dueInMs < 7_200_000, `due in ${dueInMs} ms`)
     }
   })

@@ -12,7 +12,7 @@ import {
 import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { isFenced, type Lease } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { GroupCommit } from '../../../packages/holdfast/src/features/workflows/group-commit.ts'
-import { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
+import { toJournal } from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
 import {
   readInbox,
   type Save,
@@ -34,7 +34,7 @@ const { job } = declare(async () => {})
 /** Returns the save of a journal whose only step has this output. */
 function saveOf(lease: Lease, options: Partial<SaveOptions> = {}, output = 'saved'): Save {
   const entry = { name: 'a', kind: 'transaction', position: 0, startedAtMs: 0, output } as const
-  return toSave(Journal.of({ cycle: 0, entries: [entry] }), {
+  return toSave(toJournal(JSON.stringify({ cycle: 0, entries: [entry] }), null), {
     lease,
     commits: 0,
     job,

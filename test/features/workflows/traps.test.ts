@@ -2,6 +2,7 @@
  * Mistakes that users of other workflow engines have reported, and correct programs that look like them.
  */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { getRandomValues, randomBytes, randomFillSync, randomInt, randomUUID } from 'node:crypto'
 import { after, test } from 'node:test'
 import {
@@ -30,6 +31,7 @@ const rooms = edge(hotel, { only: 'all', deadline: '3s' })
 type Steps = WorkflowSteps<typeof trips, unknown, { id: string }, { poke: null }>
 type Body = (w: Steps, id: string) => Promise<unknown>
 
+const storage = new AsyncLocalStorage<string>()
 const effects: string[] = []
 let body: Body
 let found: WorkflowSnapshot<unknown> | undefined
@@ -104,24 +106,6 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
     const message = `uses ${text} after step 'hold'.*Move it into a step.*=> ${text}`
     return [`${source} outside a step`, new RegExp(message), [], (w) => say(w, use())]
   }),
-  ...(['race', 'any'] as const).map((method): (typeof MISTAKES)[number] => [
-    `a wait in Promise.${method}`,
-    /Step 'reply' is in a race.*Use one `wait`/,
-    [],
-    (w) => {
-      const steps = new Set<unknown>([
-        w.wait('reply', 'poke', { timeout: '1h' }),
-        w.sleep('limit', '1s'),
-      ])
-      return method === 'race' ? Promise.race(steps.values()) : Promise.any(steps)
-    },
-  ]),
-  [
-    'a sleep that is raced as a timeout',
-    /Step 'limit' is in a race.*the `timeout` and `retry` of the step/,
-    [],
-    (w) => Promise.race([say(w, 'shipped'), w.sleep('limit', '1s')]),
-  ],
   [
     'a repeated name',
     /Step 'say' is used twice.*`say:\$\{n\}`/,
@@ -132,8 +116,8 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
   ],
   [
     'a missing await',
-    /Step 'coolOff' is not awaited. Await it at once/,
-    [],
+    /Step 'coolOff' is not awaited, so the function has not slept/,
+    ['too early'],
     async (w) => {
       void w.sleep('coolOff', '1d')
       await say(w, 'too early')
@@ -287,6 +271,35 @@ const CORRECT: readonly (readonly [string, string, readonly string[], Body])[] =
       const winner = await Promise.race([slow, w.step('b', () => 'fast')])
       await w.sleep('nap', '2s')
       await say(w, winner)
+    },
+  ],
+  [
+    'a slow step can race with a sleep, and be awaited afterward',
+    'completed',
+    ['slow', 'shipped'],
+    async (w) => {
+      const shipping = w.step('ship', () => latency(2_000).then(() => 'shipped'))
+      if (!(await Promise.race([shipping, w.sleep('limit', '1s')]))) await say(w, 'slow', 'warn')
+      await say(w, await shipping)
+    },
+  ],
+  [
+    'the sleeping loser of a race is dropped',
+    'completed',
+    ['shipped'],
+    (w) =>
+      Promise.race([say(w, 'shipped'), w.sleep('limit', '1s').then(() => say(w, 'slow', 'warn'))]),
+  ],
+  [
+    "steps, transactions and compensations keep the caller's AsyncLocalStorage",
+    'compensated',
+    ['a', 'b', 'undefined', 'b', 'a', 'free'],
+    async (w) => {
+      const look = () => note(storage.getStore())
+      await storage.run('a', () => w.step('a', look, { compensate: look }))
+      await storage.run('b', () => w.transaction('b', look, { compensate: look }))
+      await w.step('outside', look)
+      w.abort('done')
     },
   ],
   [

@@ -249,11 +249,11 @@ describe('the worker', { concurrency: 3 }, () => {
       assert.notEqual(wakeAtMs, null, 'the lease is released')
       assert.deepEqual(
         entries.map((each) => [
-          each.output !== undefined,
-          each.mayHaveEffect,
-          each.setback?.failures ?? 0,
+          each.step.state === 'succeeded',
+          each.step.effect,
+          each.step.setback?.failures ?? 0,
         ]),
-        [[endsInTime, true, 0]],
+        [[endsInTime, 'possible', 0]],
       )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')

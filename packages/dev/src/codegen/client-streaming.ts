@@ -25,7 +25,7 @@ export type StreamMessage<Event, Refusal> =
    */
   | { readonly kind: 'reload' }
   /** Follows the last event of a workflow's output. */
-  | { readonly kind: 'end'; readonly status: 'completed' | 'compensated' | 'abandoned' | 'not-found' }
+  | { readonly kind: 'end'; readonly status: 'completed' | 'failed' | 'compensated' | 'abandoned' | 'not-found' }
   /** The service cannot be reached, and the client keeps trying. */
   | { readonly kind: 'reconnecting'; readonly failure: Failure }
   | Extract<Outcome<never, Refusal>, { readonly kind: 'refused' | 'failed' }>

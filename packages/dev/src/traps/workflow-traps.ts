@@ -1,18 +1,12 @@
 /**
  * Makes a workflow that is not deterministic fail on its first run in `holdfast dev`, the test kit and the simulator.
  *
- * Its function continues from a replay after each step, and the clock, randomness and a race with a wait park the run.
+ * Its function continues from a replay after each step, and the clock and randomness park the run.
  * Each trap then calls the function that it has replaced, so it changes no value, and has no effect outside a workflow.
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
-import {
-  currentContext,
-  devHooks,
-  reportRace,
-  reportUnreplayable,
-  runInContext,
-} from 'holdfast/internal'
+import { currentContext, devHooks, reportUnreplayable, runInContext } from 'holdfast/internal'
 import { findChangedVariable } from './outer-variables.ts'
 
 type Trap = readonly [owner: object, key: string, handler: ProxyHandler<() => unknown>]
@@ -50,7 +44,6 @@ function listTraps(): readonly Trap[] {
     [nodeCrypto, 'randomInt', unreplayable('randomInt(max)')],
     // Packages such as `uuid` use it.
     [nodeCrypto, 'randomFillSync', unreplayable('randomFillSync(buffer)')],
-    ...['race', 'any'].map((key): Trap => [Promise, key, { apply: race }]),
     ...LOG_METHODS.map((key): Trap => [console, key, { apply: callOutsideWorkflow }]),
   ]
 }
@@ -67,14 +60,6 @@ function unreplayable(source: string): Trap[2] {
 function constructDate(real: Function, args: unknown[], newTarget: Function): object {
   if (args.length === 0) reportUnreplayable('new Date()')
   return Reflect.construct(real, args, newTarget)
-}
-
-function race(real: Function, self: unknown, args: [Iterable<unknown>]): unknown {
-  if (currentContext()?.workflowScope === undefined) return Reflect.apply(real, self, args)
-  // An iterator can be read only once.
-  const values = [...args[0]]
-  reportRace(values)
-  return Reflect.apply(real, self, [values])
 }
 
 /** The console of a test runner such as Vitest reads the clock, also in tasks that it starts. */

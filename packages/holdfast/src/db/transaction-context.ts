@@ -10,7 +10,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError } from '../base/errors/index.ts'
 
-const storage = new AsyncLocalStorage<{ isOpen: boolean }>()
+const storage = new AsyncLocalStorage<{ isOpen: boolean } | undefined>()
 
 /** Runs `work` and marks it, and every task that it starts, as inside a transaction. */
 export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
@@ -29,6 +29,12 @@ export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
 export function currentTransaction(): object | undefined {
   const scope = storage.getStore()
   return scope?.isOpen === true ? scope : undefined
+}
+
+/** Returns a function that runs work as inside the current transaction, or outside of any, from another async context. */
+export function captureTransaction(): <T>(work: () => T) => T {
+  const scope = storage.getStore()
+  return (work) => storage.run(scope, work)
 }
 
 /**

@@ -12,7 +12,7 @@ export interface AttemptEnding {
 export interface EndingContext {
   /**
    * Return this to fail without further attempts, as after a provider's status 400. A job becomes `failed`,
-   * a step throws HF_WORKFLOW_STEP_FAILED in its workflow, and an event becomes a dead letter.
+   * a step throws `StepFailed` in its workflow, and an event becomes a dead letter.
    */
   readonly fail: (reason: string) => AttemptEnding
   /**

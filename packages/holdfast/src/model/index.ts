@@ -439,3 +439,4 @@ export {
   type WorkerDeclarations,
   workerSystem,
 } from './worker.ts'
+export { StepFailed } from './workflows/step-failed.ts'

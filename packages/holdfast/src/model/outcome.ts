@@ -46,4 +46,9 @@ export class Refused extends Error {
     this.code = code
     this.data = data
   }
+
+  /** Lets a workflow return the results of `Promise.allSettled`. */
+  toJSON(): Pick<Refused, 'name' | 'edge' | 'code' | 'data'> {
+    return { name: this.name, edge: this.edge, code: this.code, data: this.data }
+  }
 }

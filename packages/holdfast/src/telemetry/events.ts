@@ -36,6 +36,7 @@ export type WorkflowChange =
   | 'lease-lost'
   | 'repeated'
   | 'completed'
+  | 'failed'
   | 'compensated'
 
 /**

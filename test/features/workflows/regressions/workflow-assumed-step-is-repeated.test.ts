@@ -18,7 +18,13 @@ test('a compensation that lacks the result of its call parks the run', async () 
     ),
   )
   for (const entry of run.journal.entries)
-    run.journal.set(entry, { output: '', mayHaveEffect: true, assumed: 'succeeded' })
+    run.journal.move(entry, {
+      state: 'succeeded',
+      output: '',
+      endedAtMs: 0,
+      effect: 'possible',
+      isAssumed: true,
+    })
   run.cancelReason = 'canceled'
 
   assert.deepEqual(await run.claim(), [])

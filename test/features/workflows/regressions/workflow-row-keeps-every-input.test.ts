@@ -79,10 +79,7 @@ for (const engine of engines) {
       assert.deepEqual((await rig.lines('hotel')).slice(16), undone.toReversed())
       await assertLargestWrite(rig, 2 * INPUT_BYTES + 3_000)
       const { entries } = await rig.show('t1')
-      assert.equal(
-        entries.filter(({ compensatedAtMs }) => compensatedAtMs !== undefined).length,
-        16,
-      )
+      assert.equal(entries.filter(({ undo }) => undo?.state === 'succeeded').length, 16)
     })
 
     test('a long loop keeps a small row, and is compensated in order with a slower branch', async () => {

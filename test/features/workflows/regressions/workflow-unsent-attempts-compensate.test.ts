@@ -29,5 +29,5 @@ test('a call that a crash interrupted is not an attempt', async () => {
   const run = new PlannedRun(declared)
   for (let claims = 0; claims < 3; claims += 1) assert.deepEqual(await run.claim(), ['p'])
 
-  assert.equal(run.journal.get('p')?.setback, undefined)
+  assert.equal(run.journal.get('p')?.step.setback, undefined)
 })

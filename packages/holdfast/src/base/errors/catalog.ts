@@ -645,11 +645,11 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the run has too many events that no wait has taken',
     fix: 'Send fewer or smaller events, or start or unblock the run so that it takes them. A declared event is retried and then dead-lettered.',
   },
-  HF_WORKFLOW_STEP_FAILED: {
+  HF_WORKFLOW_ABORTED: {
     effect: 'unknown',
     status: 500,
-    title: 'a step of a workflow has failed for good',
-    fix: "Let this error end the workflow's function, which compensates the run, or catch it to continue without the step.",
+    title: 'the run was aborted',
+    fix: "Let this error end the workflow's function or the step. The run is compensated even if the error is caught.",
   },
   HF_WORKFLOW_RELEASE_REFUSED: {
     effect: 'none',

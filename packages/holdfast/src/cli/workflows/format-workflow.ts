@@ -69,11 +69,8 @@ export function formatDetails(run: InService<WorkflowDetails>): string {
     ...facts,
     ...section('Steps', timelineOf(run).map(formatStep)),
     ...run.entries.flatMap((entry) => [
-      ...formatHistory(entry.history, `Unsuccessful attempts of '${entry.name}'`),
-      ...formatHistory(
-        entry.compensationHistory,
-        `Unsuccessful attempts to compensate '${entry.name}'`,
-      ),
+      ...formatHistory(entry.step.history, `Unsuccessful attempts of '${entry.name}'`),
+      ...formatHistory(entry.undo?.history, `Unsuccessful attempts to compensate '${entry.name}'`),
     ]),
     ...section('Unconsumed events', events),
     ...section('History', history),

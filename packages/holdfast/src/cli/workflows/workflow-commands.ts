@@ -11,6 +11,7 @@ const STATUSES = [
   'unfinished',
   ...UNFINISHED,
   'completed',
+  'failed',
   'compensated',
   'abandoned',
   'unmatched',

@@ -58,7 +58,10 @@ const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
   },
   canceled: { detail: 'was canceled', graceMs: GRACE_MS, result: 'discarded' },
   // The compensation must not overlap the function, and receives its result.
-  compensating: { detail: 'belongs to a run that is being compensated', result: 'kept' },
+  compensating: {
+    detail: 'has lost a race, or belongs to a run that is being compensated',
+    result: 'kept',
+  },
 }
 
 /** The error of an interrupted function, which is also the reason of its signal. */

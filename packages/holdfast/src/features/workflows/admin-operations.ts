@@ -28,6 +28,7 @@ import {
   type WorkflowSummary,
 } from './admin.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
+import type { Task } from './states.ts'
 import { decodeResult, encodeResult } from './values.ts'
 
 /** The result of each operation. */
@@ -178,15 +179,24 @@ async function findOwner(call: OperationCall): Promise<Database> {
 function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
   const entries = run.entries.map((entry) => ({
     ...entry,
-    input: undefined,
-    output: entry.output === undefined ? undefined : '',
-    failure: entry.failure && { ...entry.failure, data: undefined },
+    step: withoutValues(entry.step),
+    undo: entry.undo && withoutValues(entry.undo),
     children: entry.children && { ...entry.children, after: undefined },
-    compensating: entry.compensating && { ...entry.compensating, input: undefined },
   }))
   const pendingEvents = run.pendingEvents.map((event) => ({ ...event, payload: '' }))
   const failure = run.failure && { ...run.failure, data: undefined }
   return withoutKey({ ...run, input: null, result: null, failure, entries, pendingEvents })
+}
+
+function withoutValues(given: Task): Task {
+  const task = { ...given, input: undefined }
+  if (task.state === 'succeeded') return { ...task, output: '' }
+  if (task.state !== 'failed') return task
+  return {
+    ...task,
+    failure: { ...task.failure, data: undefined },
+    lateOutput: task.lateOutput && '',
+  }
 }
 
 function assertReason({ operator }: OperationCall, problem: string): void {

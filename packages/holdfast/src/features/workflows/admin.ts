@@ -22,9 +22,11 @@ import {
 } from '../../model/index.ts'
 import { withoutMarks } from '../../model/serialization/index.ts'
 import { cancelRun, type RunKey, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
-import { type Entry, type Header, type Journal, mayNeedUndo } from './journal.ts'
+import type { Journal } from './journal.ts'
 import type { PendingEvent } from './planner.ts'
-import { selectArchive, toJournal } from './store.ts'
+import { type Entry, mayHaveEffect, taskOf } from './states.ts'
+import { selectArchive } from './store.ts'
+import { type Checkpoint, toJournal, toStoredPhase, writeCheckpoint } from './stored-journal.ts'
 
 /** Identifies a run. `id` includes the tenant, as in `@acme/trip-17`. */
 export interface RunName {
@@ -56,7 +58,7 @@ export interface WorkflowSummary extends RunName {
 
 /** Everything that is stored about one run. Values are JSON text, and null if the token may not read them. */
 export interface WorkflowDetails
-  extends WorkflowSummary, Pick<Header, 'cycle' | 'pivot' | 'failure'> {
+  extends WorkflowSummary, Pick<Checkpoint, 'cycle' | 'pivot' | 'failure'> {
   readonly input: string | null
   readonly result: string | null
   readonly cancelReason: string | null
@@ -78,6 +80,7 @@ export const RUN_FILTERS = [
   'running',
   'compensating',
   'completed',
+  'failed',
   'compensated',
   'abandoned',
   'unmatched',
@@ -216,17 +219,15 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
   } = await database.query<WorkflowDetails & StoredJournal>(SHOW, [run.name, run.id])
   if (row === undefined) throw notFound(run)
   const { checkpoint, archive, ...details } = row
-  const {
-    header: { cycle, pivot, failure },
-    entries,
-  } = toJournal(checkpoint, archive)
+  const { header, phase, entries } = toJournal(checkpoint, archive)
+  const { pivot, failure } = toStoredPhase(phase)
   return {
     ...details,
     input: details.input && withoutMarks(details.input),
     pendingEvents: details.pendingEvents.map((each) =>
       Object.assign(each, { payload: withoutMarks(each.payload) }),
     ),
-    cycle,
+    cycle: header.cycle,
     pivot,
     failure,
     entries: entries.toSorted((one, other) => one.position - other.position),
@@ -326,7 +327,7 @@ export function abandonRun(
     assertUnfinished(run, status)
     await tx.query(`update hf.job set ${CANCEL_SQL} where ${HAS_NAME}`, [run.name, run.id])
     const remaining = journal.entries
-      .filter(mayNeedUndo)
+      .filter(mayHaveEffect)
       .toSorted((one, other) => one.position - other.position)
     return [remaining.map(({ name }) => name), 'abandon']
   })
@@ -367,7 +368,9 @@ export function retryRun(
         'has an attempt in flight',
         'Try again. If it keeps running, pause the workflow with `holdfast overrides set`.',
       )
-    const failing = journal.failingEntries.filter(({ name }) => name === (assumption?.step ?? name))
+    const failing = journal.failing
+      .map(({ entry }) => entry)
+      .filter(({ name }) => name === (assumption?.step ?? name))
     const [first] = failing
     if (first === undefined && (queueStatus !== 'parked' || assumption !== undefined))
       throw refuse(
@@ -379,17 +382,15 @@ export function retryRun(
       for (const each of failing) reset(journal, each)
     else if (failing.length === 1) assume(run, locked, first, assumption)
     else throw refuse(run, 'has several failing steps', 'Name one with `--step`.')
-    const { header, recentEntries: entries, hasArchive } = journal
-    const checkpoint = JSON.stringify({ ...header, entries, hasArchive: hasArchive || undefined })
     await tx.query(
       `update hf.job set checkpoint = $3::text::json, error = null, ${RETRY_SQL} where ${HAS_NAME}`,
-      [run.name, run.id, checkpoint],
+      [run.name, run.id, writeCheckpoint(journal)],
     )
-    const steps = failing.map(({ name, compensating }) => ({
+    const steps = failing.map(({ name, undo }) => ({
       name,
-      isCompensation: compensating !== undefined,
+      isCompensation: undo !== undefined,
     }))
-    const subject = `${first?.compensating ? 'the compensation of ' : ''}'${first?.name}'`
+    const subject = `${first?.undo ? 'the compensation of ' : ''}'${first?.name}'`
     return [
       steps,
       assumption === undefined ? 'retry' : `assume that ${subject} ${assumption.outcome}`,
@@ -405,14 +406,12 @@ export function retryRun(
  * which finds its call by the key. For a step with children, the new generation retries the failed jobs.
  */
 function reset(journal: Journal, entry: Entry): void {
-  const { compensating, generation = 0 } = entry
-  const cleared = { setback: undefined, ...(compensating === undefined && { failure: undefined }) }
-  const isNew =
-    compensating === undefined
-      ? entry.wasRefused === true || entry.children !== undefined
-      : compensating.wasRefused === true && compensating.input !== undefined
-  const renewed = compensating === undefined ? { wasRefused: undefined } : { compensating: {} }
-  journal.set(entry, { ...cleared, ...(isNew && { ...renewed, generation: generation + 1 }) })
+  const { effect, input, state } = taskOf(entry)
+  if (state === 'sleeping' || state === 'running') return
+  const isRefused = effect === 'refused' && (entry.undo === undefined || input !== undefined)
+  const isNew = isRefused || (entry.undo === undefined && entry.children !== undefined)
+  const next = { state: 'ready', setback: undefined, effect: isRefused ? 'none' : effect } as const
+  journal.move({ ...entry, generation: entry.generation + Number(isNew) }, next)
 }
 
 /** Records the outcome that an operator has established for a step, without running the step. */
@@ -422,25 +421,28 @@ function assume(
   entry: Entry,
   { outcome, result }: Assumption,
 ): void {
-  const { name, compensating, kind } = entry
-  const { pivot, failure } = journal.header
+  const { name, undo, kind } = entry
+  const { failure } = journal
   const byHand = 'Do the work by hand, and use `--assume succeeded`.'
-  const ended = { setback: undefined, endedAtMs: nowMs, assumed: outcome }
+  const ended = { setback: undefined, endedAtMs: nowMs, isAssumed: true }
   if (kind === 'wait')
     throw refuse(run, `waits in step '${name}'`, 'Send it an event that it can read.')
   if (outcome === 'failed') {
-    if (compensating !== undefined || failure !== undefined)
+    if (undo !== undefined || failure !== undefined)
       throw refuse(run, 'is already being compensated', byHand)
-    if (pivot === 'passed') throw refuse(run, 'has passed its pivot', byHand)
     const stored = {
       reason: 'failed',
       step: name,
       message: 'An operator recorded that it failed',
     } as const
-    journal.set(entry, { ...ended, failure: stored })
-    journal.fail(stored)
-  } else if (compensating !== undefined) {
-    journal.set(entry, { setback: undefined, compensatedAtMs: nowMs, assumed: 'compensated' })
+    journal.move(entry, {
+      ...ended,
+      state: 'failed',
+      failure: stored,
+      ...(entry.isPivot && { effect: 'refused' }),
+    })
+  } else if (undo !== undefined) {
+    journal.move(entry, { ...ended, state: 'succeeded', output: '', effect: 'possible' })
   } else if (result === undefined && failure === undefined) {
     throw refuse(
       run,
@@ -449,8 +451,7 @@ function assume(
         'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
     )
   } else {
-    journal.set(entry, { ...ended, output: result ?? '', failure: undefined, mayHaveEffect: true })
-    if (entry.isPivot === true) journal.setHeader({ pivot: 'passed' })
+    journal.move(entry, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
   }
 }
 

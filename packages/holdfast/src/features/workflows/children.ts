@@ -7,9 +7,11 @@
  *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. The step then looks at its
  *       children again. So no end is missed, although most children never touch their parent's row.
  *   D3. A step is compensated only after all of its children have stopped.
+ *   D4. A step whose descendants have a pivot is neither stopped nor compensated. If it cannot succeed, it lets all
+ *       children end and then waits for an operator, because a `catch` could not know what has taken effect.
  */
 import { isHoldfastError } from '../../base/errors/index.ts'
-import { queryByIndex, type Transaction } from '../../db/index.ts'
+import { type Database, queryByIndex, type Transaction } from '../../db/index.ts'
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { usesReceipts } from '../../execution/index.ts'
@@ -33,11 +35,13 @@ import {
   type JobParent,
   toJobRow,
 } from '../jobs/index.ts'
-import { cancelSql, insertRuns, toRunRow } from './client.ts'
-import type { Children } from './journal.ts'
+import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
+import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
-import type { ChildRequest } from './requests.ts'
+import { type ChildRequest, runAsCaller } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
+import { type Children, type PivotState, taskOf } from './states.ts'
+import { cancelDescendants, PARENT_REASON, type Query, readDescendants } from './tree.ts'
 import { describeProblem, encodeResult, workflowValues } from './values.ts'
 
 /** The context of one transaction in which a step looks at its children. */
@@ -62,12 +66,12 @@ const { invalidValue } = workflowValues
 
 /**
  * Selects the step's children whose `CHILD_STATE_SQL` passes the comparison `states`, newest first within a state.
- * In every statement of this file, $1 is the step's key.
+ * Unless a statement of this file says otherwise, $1 is the step's key.
  */
-const childrenSql = (columns: string, states: string, limit: string): string => `
+const childrenSql = (columns: string, states: string, limit: string, key = '$1'): string => `
   select ${columns}
   from hf.job
-  where parent->>'key' = $1
+  where parent->>'key' = ${key}
     and parent is not null
     and ${CHILD_STATE_SQL} ${states}
   order by ${CHILD_STATE_SQL} desc, enqueued_at desc
@@ -84,12 +88,9 @@ const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${c
 
 const CANCEL_JOBS = changeSql(CANCEL_SQL, `= ${open}`)
 
-/** Asks unfinished runs to compensate, for the reason $2. */
-const CANCEL_RUNS = changeSql(cancelSql('$2'), `= ${open}`)
-
 /**
- * Puts completed runs back on the queue, canceled for the reason $2. A child that may be undone cannot have a pivot,
- * so its next attempt replays the function and compensates every step.
+ * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot (D4), so the next
+ * attempt of each replays the function and compensates every step.
  */
 const UNDO_RUNS = changeSql(
   `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
@@ -106,10 +107,29 @@ const RETRY_JOBS = changeSql(RETRY_SQL, `= ${failed}`)
  */
 const FIND_FAILED = `
   select count(*) over ()::int, coalesce(run_id, id::text) as id, error,
-    case when run_id is not null then checkpoint->'failure'->>'code' end as code,
-    case when status = 'completed' then 'compensated' else status end as status
+    case
+      when is_canceled then 'canceled'
+      when run_id is null then case error_code when 'HF_FAIL_REQUESTED' then error else error_code end
+      else coalesce(checkpoint->'failure'->>'code', nullif(checkpoint->'failure'->>'reason', 'failed'))
+    end as code,
+    ${STATUS_SQL} as status
   from (${childrenSql('*', `= ${failed}`, '$2')}) as child
   limit 1`
+
+/** Selects a row if a child workflow has undone something. Version 0.2 has not recorded that, so its runs count. */
+const FIND_UNDONE = `
+  select
+  from (${childrenSql('status, checkpoint', `= ${failed}`, 'all')}) as child
+  where status = 'completed'
+    and checkpoint->>'hasUndone' is distinct from 'false'
+  limit 1`
+
+/** Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended (D2). */
+const FIND_QUIET = `
+  select step_key as key
+  from unnest($1::text[]) as step_key
+  where (${childrenSql(`parent->>'wakes'`, `<= ${canceling}`, '1', 'step_key')}) = 'always'
+    and (${childrenSql('true', `= ${failed}`, '1', 'step_key')}) is null`
 
 const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
 
@@ -124,6 +144,38 @@ const READ_RECEIPTS = `
     and parent is not null
   order by 1 desc
   limit ${RECEIPTS_MAX + 1}`
+
+/**
+ * Returns the keys of the waiting steps that need not look at their children. Without this, the end of each child
+ * would cost a transaction for every other open step.
+ */
+export async function findQuietSteps(
+  database: Database,
+  { entries }: Journal,
+): Promise<ReadonlySet<string>> {
+  const keys = entries.flatMap(
+    (each) => (taskOf(each).state === 'waiting' && each.children?.key) || [],
+  )
+  if (keys.length < 2) return new Set()
+  const { rows } = await queryByIndex<{ key: string }>(database, {
+    text: FIND_QUIET,
+    params: [keys],
+  })
+  return new Set(rows.map(({ key }) => key))
+}
+
+/** Cancels the descendants of the steps with these keys, or else returns the state of their pivots. */
+export async function stopDescendants(
+  { tx, runtime }: Pick<ChildLook, 'tx' | 'runtime'>,
+  keys: readonly string[],
+): Promise<PivotState | undefined> {
+  const { pivot, names } = await cancelDescendants(
+    queryIn(tx),
+    await readDescendants(queryIn(tx), keys),
+  )
+  for (const name of names) tx.afterCommit(() => runtime.jobs.announce(name))
+  return pivot
+}
 
 /** Looks at the step's children, and starts, cancels or compensates the next ones. */
 export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
@@ -148,12 +200,11 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
       isExhausted: false,
       mayUndo,
     }),
-    generation: entry.generation,
-    seenWakes: undefined,
+    generation: entry.generation || undefined,
   }
   if (look.isCompensation) return undo(look, access, children)
   // A new generation means that an operator has retried the step, which retries its failed jobs.
-  if (request.workflow === undefined && entry.generation !== entry.children?.generation) {
+  if (request.workflow === undefined && children.generation !== entry.children?.generation) {
     await query(look, REOPEN_JOBS)
     const { rowCount } = await query(look, RETRY_JOBS)
     await access.onChange('enqueued', [])
@@ -164,41 +215,81 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
 }
 
 function query<Row>({ tx, parent }: ChildLook, text: string, ...params: unknown[]) {
-  return queryByIndex<Row>(
-    { queryAll: (all) => tx.frameworkQueryAll(all) },
-    { text, params: [parent.key, ...params] },
-  )
+  return queryIn(tx)<Row>(text, [parent.key, ...params])
 }
 
-async function proceed(look: ChildLook, children: Children): Promise<StepOutcome> {
-  const { name, kind, maxFailures, job } = look.request
-  const { started, invalid, isExhausted } = children
+function queryIn(tx: Transaction): Query {
+  return (text, params) =>
+    queryByIndex({ queryAll: (all) => tx.frameworkQueryAll(all) }, { text, params })
+}
+
+async function findPivot(
+  { request, tx, parent }: ChildLook,
+  only?: 'failed',
+): Promise<PivotState | undefined> {
+  if (request.workflow === undefined) return undefined
+  return (await readDescendants(queryIn(tx), [parent.key], only)).pivot
+}
+
+interface FailedChild {
+  readonly count: number
+  readonly id: string
+  readonly status: string
+  readonly error: string | null
+  readonly code: string | null
+}
+
+async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
+  const { kind, maxFailures } = look.request
+  const { started, invalid, isExhausted } = known
   const isDone = isExhausted && (await query(look, AWAIT_LAST)).rowCount === 0
-  const waiting = { ...children, seenWakes: isExhausted ? look.wakes : undefined }
-  if (!isDone && maxFailures === Infinity) return { kind: 'waiting', children: waiting }
-  type Failed = {
-    count: number
-    id: string
-    status: string
-    error: string | null
-    code: string | null
-  }
-  const [last] = (await query<Failed>(look, FIND_FAILED, Math.min(started, maxFailures + 1))).rows
+  const waiting = {
+    kind: 'waiting',
+    children: known,
+    seenWakes: isExhausted ? look.wakes : undefined,
+  } as const
+  if (!isDone && (maxFailures === Infinity || known.pivot === 'passed')) return waiting
+  const [last] = (await query<FailedChild>(look, FIND_FAILED, Math.min(started, maxFailures + 1)))
+    .rows
   const count = invalid + (last?.count ?? 0)
-  if (count > maxFailures) {
-    const message =
-      last === undefined
-        ? `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
-        : `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ` +
-          `ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
+  if (!isDone && count <= maxFailures) return waiting
+  const children = { ...known, pivot: await findPivot(look) }
+  if (!isDone && children.pivot !== undefined) return { ...waiting, children }
+  const fail = (advice: string): StepOutcome => {
+    const message = describeFailure(look, children, last) + advice
     return { kind: 'child-failed', children, message, code: last?.code ?? undefined }
   }
-  if (!isDone) return { kind: 'waiting', children: waiting }
+  if (children.pivot !== undefined && count > 0 && (await findPivot(look, 'failed')) !== undefined)
+    return fail(
+      '. The pivot of a child that did not complete may have taken effect. ' +
+        'Settle it by hand, and record the result of this step with `--assume succeeded`',
+    )
+  if (count > maxFailures)
+    return fail(
+      children.pivot === undefined
+        ? ''
+        : '. Other children have passed their pivots, so nothing can be undone. ' +
+            'Repair the failed ones with `holdfast workflows restart`, or raise `maxFailures` and retry',
+    )
   const output =
     kind === 'child'
       ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
       : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
   return { kind: 'ok', output, children }
+}
+
+function describeFailure(
+  { request }: ChildLook,
+  { invalid }: Children,
+  last: FailedChild | undefined,
+): string {
+  const { name, job } = request
+  if (last === undefined)
+    return `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
+  return (
+    `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ` +
+    `ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
+  )
 }
 
 async function startMore(
@@ -244,7 +335,7 @@ async function readPage(
     limit: PAGE_ITEMS,
   }
   // The function was declared for this database and this child.
-  const inputs = await items(page as never)
+  const inputs = await runAsCaller(look.request, () => items(page as never))
   if (!Array.isArray(inputs) || inputs.length > PAGE_ITEMS)
     throw invalidValue(
       `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,
@@ -330,16 +421,25 @@ async function start(
 }
 
 async function undo(look: ChildLook, access: JobAccess, children: Children): Promise<StepOutcome> {
-  const reason = `Its parent '${look.parent.name}' is being compensated`
   const isJob = look.request.workflow === undefined
-  const canceled = await (isJob ? query(look, CANCEL_JOBS) : query(look, CANCEL_RUNS, reason))
-  const undone = children.mayUndo ? await query(look, UNDO_RUNS, reason) : { rowCount: 0 }
-  if (canceled.rowCount + undone.rowCount > 0) {
-    await access.onChange(isJob ? 'canceled' : 'enqueued', [])
-    return { kind: 'waiting', children }
+  // The first look cancels all runs at once, and none can reach a pivot afterward.
+  if (!isJob && look.entry.undo?.sentAtMs === undefined) {
+    const pivot = await stopDescendants(look, [children.key])
+    if (pivot !== undefined) return { kind: 'irreversible', children: { ...children, pivot } }
   }
-  if ((await query(look, AWAIT_LAST)).rowCount === 0) return { kind: 'ok', output: '', children }
-  return { kind: 'waiting', children: { ...children, seenWakes: look.wakes } }
+  if (isJob || children.mayUndo) {
+    const { rowCount } = await (isJob
+      ? query(look, CANCEL_JOBS)
+      : query(look, UNDO_RUNS, PARENT_REASON))
+    if (rowCount > 0) {
+      await access.onChange(isJob ? 'canceled' : 'enqueued', [])
+      return { kind: 'waiting', children }
+    }
+  }
+  if ((await query(look, AWAIT_LAST)).rowCount > 0)
+    return { kind: 'waiting', children, seenWakes: look.wakes }
+  const undone = !isJob && (await query(look, FIND_UNDONE)).rowCount > 0
+  return { kind: 'ok', output: '', children, undone }
 }
 
 /** True if `lookAtChildren` has failed because of a mistake in the function, or needs another release. */

@@ -13,7 +13,6 @@ import { type Executor, IN_CURRENT_BUCKET, inMs, STUCK_AFTER_SQL } from '../../d
 import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
-import { CRASHES_PARKED } from '../../execution/work/index.ts'
 import {
   type CancelWorkflowResult,
   type ListOptions,
@@ -41,8 +40,17 @@ import {
   RECEIPTS_SQL,
   wakeSql,
 } from '../jobs/index.ts'
-import type { Checkpoint } from './journal.ts'
 import type { StoredEvent } from './replay.ts'
+import type { PivotState } from './states.ts'
+import type { Checkpoint } from './stored-journal.ts'
+import {
+  cancelDescendants,
+  cancelSql,
+  lockDescendants,
+  type Query,
+  readDescendants,
+  STEP_KEYS_SQL,
+} from './tree.ts'
 import { decodeResult, encodeInput, workflowValues } from './values.ts'
 
 /** One declared workflow, as one principal uses it in one transaction. */
@@ -112,7 +120,11 @@ export function keyOf(
 export const STATUS_SQL = `(case
   when status = 'unmatched' or run_id is null then status
   when is_canceled then 'abandoned'
-  when status = 'completed' then case when error is null then 'completed' else 'compensated' end
+  when status = 'completed' then case
+    when error is null then 'completed'
+    when checkpoint->>'hasUndone' = 'false' and checkpoint->'failure'->>'reason' in ('failed', 'refused') then 'failed'
+    else 'compensated'
+  end
   when checkpoint->'failure' is null then 'running'
   else 'compensating'
 end)`
@@ -400,25 +412,36 @@ function toSnapshot<Result>(row: SnapshotRow): WorkflowSnapshot<Result> {
   }
 }
 
-/**
- * Returns the assignments that ask a run to compensate. A run that is parked because of repeated crashes gets
- * one more attempt, in which it can do so.
- */
-export function cancelSql(reason: string): string {
-  return `cancel_reason = coalesce(cancel_reason, ${reason}),
-    crashes = least(crashes, ${CRASHES_PARKED - 1}),
-    ${wakeSql('true')}`
-}
+/** A cancellation leaves a tree with more unfinished runs to the worker, whose transaction may take longer. */
+const DESCENDANTS_CANCELED_MAX = 1_000
 
-/** Requests the compensation of a run. `reason` becomes the message of its failure. */
+/** Selects the keys of the steps that have started the children of the run in $1, $2 and $3. */
+const SELECT_STEP_KEYS = `
+  select step.key
+  from hf.job as job, lateral (${STEP_KEYS_SQL}) as step
+  where ${HAS_KEY}`
+
+/** Requests the compensation of a run and its descendants. `reason` becomes the message of its failure. */
 export async function cancelRun(
   executor: Executor,
   key: RunKey,
   reason: string,
 ): Promise<CancelWorkflowResult> {
+  const query: Query = (text, params) => executor.query(text, params)
+  const readTree = async () => {
+    const { rows } = await query<{ key: string }>(SELECT_STEP_KEYS, key)
+    return readDescendants(
+      query,
+      rows.map((each) => each.key),
+    )
+  }
+  // Descendants are locked before the run (T2 in `tree.ts`), which can start more of them until it is locked too.
+  const known = await readTree()
+  const isLeftToWorker = known.unfinished > DESCENDANTS_CANCELED_MAX
+  if (known.pivot === undefined && !isLeftToWorker) await lockDescendants(query, known)
   const {
     rows: [run],
-  } = await executor.query<{ status: WorkflowStatus; pivot: string | null }>(
+  } = await query<{ status: WorkflowStatus; pivot: PivotState | null }>(
     `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot
      from hf.job as job
      where ${HAS_KEY}
@@ -428,13 +451,17 @@ export async function cancelRun(
   )
   if (run === undefined) return 'not-found'
   if (run.status === 'completed' || run.status === 'abandoned') return 'too-late'
-  if (run.status !== 'running') return 'canceled'
-  await executor.query(`update hf.job as job set ${cancelSql('$4')} where ${HAS_KEY}`, [
+  // A run that has already failed records the cancellation too, so that a bulk repair does not bring it back.
+  await query(`update hf.job as job set ${cancelSql('$4')} where ${HAS_KEY}`, [
     ...key,
     toStoredText(reason),
   ])
-  if (run.pivot === null) return 'canceled'
-  return run.pivot === 'sent' ? 'pending' : 'too-late'
+  if (run.status !== 'running') return 'canceled'
+  if (run.pivot === 'passed' || known.pivot === 'passed') return 'too-late'
+  if (run.pivot === 'sent' || known.pivot === 'sent' || isLeftToWorker) return 'pending'
+  const { pivot } = await cancelDescendants(query, await readTree())
+  if (pivot === undefined) return 'canceled'
+  return pivot === 'sent' ? 'pending' : 'too-late'
 }
 
 async function send(

@@ -4,136 +4,39 @@
  *
  * Entries are never modified, so a copy of the journal is a cheap draft that is discarded if it cannot be saved.
  */
-import type { Code } from '../../base/errors/index.ts'
-import type { AttemptRecord } from '../../execution/work/index.ts'
-import type { WorkflowFailure } from '../../model/index.ts'
-import type { StepKind, WorkflowChange } from '../../telemetry/index.ts'
+import { assert, type Code } from '../../base/errors/index.ts'
+import type { WorkflowChange } from '../../telemetry/index.ts'
+import {
+  type Attempts,
+  type Entry,
+  hasEnded,
+  isUnknownPivot,
+  needsOutcome,
+  type Phase,
+  type Setback,
+  type StoredFailure,
+  taskOf,
+  type TaskState,
+  TRANSITIONS,
+  wasUndone,
+} from './states.ts'
 
 /** The name of the entry for `onCompensated`. */
 export const ON_COMPENSATED = '(onCompensated)'
 
-/** A `WorkflowFailure` whose `data` is the text from `encodeResult`. */
-export type StoredFailure = WorkflowFailure & { readonly data?: string | undefined }
-
-/** The failed and delayed attempts of a step, or of its compensation once that has begun. */
-export interface Setback {
-  readonly error: string
-  /** The code of that error, if an attempt has thrown it or was interrupted. */
-  readonly code?: Code | undefined
-  readonly failures: number
-  readonly sinceMs: number
-  /** The part of `retry.maxDuration` that has been used. */
-  readonly retriedMs: number
-  /** When the next attempt is due. Missing if only an operator can continue the step. */
-  readonly retryAtMs?: number | undefined
-}
-
-/** What a `child` or a `fanOut` has started. */
-export interface Children {
-  /** The step's key, which each child has in its `parent`. */
-  readonly key: string
-  readonly started: number
-  /** The number of items that could not be started. */
-  readonly invalid: number
-  /** True once the step has read all of its items. */
-  readonly isExhausted: boolean
-  /** True if completed workflows among them are compensated with this step. */
-  readonly mayUndo: boolean
-  /** The last item, as JSON text in this version of the child's input. */
-  readonly after?: { readonly text: string; readonly version: number } | undefined
-  /**
-   * The run's `wakes` before the step last checked its children. It is set while the step waits for a child,
-   * and the step checks again when `wakes` has changed.
-   */
-  readonly seenWakes?: number | undefined
-  /** The step's `generation` at that check. A difference means that an operator has retried the step since. */
-  readonly generation?: number | undefined
-}
-
-/** A call or its compensation, which the callee recognizes by its idempotency key. */
-export interface Sent {
-  /** The input as JSON text. It is stored so that every attempt sends the same one. */
-  readonly input?: string | undefined
-  /** When the first attempt that may have had an effect was sent. */
-  readonly sentAtMs?: number | undefined
-  readonly mayHaveEffect?: boolean | undefined
-  /** True if the callee has responded with a business error. */
-  readonly wasRefused?: boolean | undefined
-}
-
-/** One step. Times are milliseconds since the Unix epoch, by the database's clock. */
-export interface Entry extends Sent {
-  readonly name: string
-  readonly kind: StepKind | 'since'
-  /** The name of the operation that the step calls, or of the child that it starts. */
-  readonly target?: string | undefined
-  readonly isPivot?: boolean | undefined
-  /** Set if the step can be undone: the operation, or else `'function'`. */
-  readonly compensation?: string | undefined
-  /** The order in which the steps began. They are compensated in the reverse order. */
-  readonly position: number
-  readonly startedAtMs: number
-  readonly endedAtMs?: number | undefined
-  /** Increases when an operator retries a step that has failed for good. */
-  readonly generation?: number | undefined
-  /** The end of a sleep or a wait. */
-  readonly dueAtMs?: number | undefined
-  /** True from before an attempt until its outcome is saved. */
-  readonly isInFlight?: boolean | undefined
-  /** True if the latest attempt has begun with `maxAttempts: 1`, so that only an operator may repeat it. */
-  readonly startsOnlyOnce?: boolean | undefined
-  /** The unsuccessful attempts of the step. */
-  readonly history?: readonly AttemptRecord[] | undefined
-  /** The unsuccessful attempts since its compensation has begun. */
-  readonly compensationHistory?: readonly AttemptRecord[] | undefined
-  /** The text from `encodeResult`, once the step has succeeded. */
-  readonly output?: string | undefined
-  /** True if a call's output is not a valid input of its own schema, which therefore cannot check it. */
-  readonly isTransformed?: boolean | undefined
-  /** Set once the step has failed for good. A call can still turn out to have an `output`. */
-  readonly failure?: StoredFailure | undefined
-  /** The order in which the function received the outcomes. Missing until it has received this one. */
-  readonly order?: number | undefined
-  /**
-   * True if a replay need not reach this step. It ran in a `catch` or `finally` block after another step
-   * failed, and the planner has since reopened that other step (`#reopenUncaught` in `planner.ts`).
-   */
-  readonly isDetached?: boolean | undefined
-  readonly setback?: Setback | undefined
-  readonly children?: Children | undefined
-  /** Set once the compensation has begun. */
-  readonly compensating?: Sent | undefined
-  readonly compensatedAtMs?: number | undefined
-  /** What an operator has recorded without running anything. */
-  readonly assumed?: 'succeeded' | 'failed' | 'compensated' | undefined
-}
-
-/** What is known about the cycle as a whole. */
+/** What is known about the cycle as a whole, besides its phase. */
 export interface Header {
   readonly cycle: number
   /** When the cycle started. Missing in the first cycle, which starts with the run. */
   readonly startedAtMs?: number | undefined
   /** The longest `timeout` of the releases that have started or continued the cycle. */
   readonly timeoutMs?: number | undefined
-  /** The state of the pivot: `sent` while it may have taken effect, and `passed` once it has succeeded. */
-  readonly pivot?: 'sent' | 'passed' | undefined
-  /** Why the run is compensated. Missing while the run goes forward. */
-  readonly failure?: StoredFailure | undefined
+  /** True if an earlier cycle has passed a pivot. */
+  readonly hasEarlierPivot?: boolean | undefined
   /** The names of the first few steps in progress. */
   readonly steps?: readonly string[] | undefined
   /** Increases when a step replaces its part of the output stream. */
   readonly outputEpoch?: number | undefined
-}
-
-/** The `checkpoint` of a run's row. Its entries replace those with the same names in `hf.workflow_step`. */
-export interface Checkpoint extends Header {
-  readonly entries?: readonly Entry[]
-  readonly hasArchive?: boolean
-  /**
-   * A hash of the checkpoint before this save archived its entries. A repeated save is recognized by the text
-   * of its checkpoint (S1 in `store.ts`), and without the hash two different saves could have the same text.
-   */
-  readonly digest?: string
 }
 
 /** Something to report once a draft has been saved. */
@@ -142,6 +45,21 @@ export interface Notice {
   readonly entry?: Entry | undefined
   readonly detail?: string | undefined
   readonly code?: Code | undefined
+}
+
+/** An entry, with the setback of its step or its compensation. */
+export interface Failing {
+  readonly entry: Entry
+  readonly setback: Setback
+}
+
+interface Contents {
+  readonly header: Header
+  readonly phase: Phase
+  readonly entries: Iterable<readonly [name: string, entry: Entry]>
+  /** The names of the entries that are stored in the run's row. */
+  readonly recent: Iterable<string>
+  readonly hasArchive: boolean
 }
 
 /** A journal, and what has changed since it was copied. */
@@ -154,29 +72,34 @@ export class Journal {
   /** The number of chunks that each step which has just succeeded has written. */
   readonly writtenChunks: Map<string, number> = new Map()
   isChanged = false
+  /** True after `rewind`. An earlier execution of the function then no longer matches the journal. */
+  isRewound = false
   hasArchive: boolean
   #header: Header
+  #phase: Phase
   readonly #entries: Map<string, Entry>
   #list: readonly Entry[] | undefined
-  /** The names of the entries that are stored in the run's row. */
   readonly #recent: Set<string>
 
-  private constructor(header: Header, entries: Map<string, Entry>, recent: Iterable<string>) {
+  constructor({ header, phase, entries, recent, hasArchive }: Contents) {
     this.#header = header
-    this.#entries = entries
+    this.#phase = phase
+    this.#entries = new Map(entries)
     this.#recent = new Set(recent)
-    this.hasArchive = false
-  }
-
-  static of(checkpoint: Checkpoint, archived: readonly Entry[] = []): Journal {
-    const { entries = [], hasArchive = false, digest: _digest, ...header } = checkpoint
-    const all = new Map([...archived, ...entries].map((each) => [each.name, each]))
-    const recent = entries.map(({ name }) => name)
-    return Object.assign(new Journal(header, all, recent), { hasArchive })
+    this.hasArchive = hasArchive
   }
 
   get header(): Header {
     return this.#header
+  }
+
+  get phase(): Phase {
+    return this.#phase
+  }
+
+  /** Why the run is compensated. Missing while the run goes forward. */
+  get failure(): StoredFailure | undefined {
+    return 'failure' in this.#phase ? this.#phase.failure : undefined
   }
 
   get entries(): readonly Entry[] {
@@ -191,33 +114,78 @@ export class Journal {
     return this.entries.filter(({ name }) => this.#recent.has(name))
   }
 
-  /** The entries whose attempts have failed or been delayed, and that the run still needs. */
-  get failingEntries(): readonly (Entry & { readonly setback: Setback })[] {
-    const isForward = this.#header.failure === undefined
-    return this.entries.filter((each): each is Entry & { setback: Setback } => {
-      if (each.setback === undefined) return false
-      if (each.compensating !== undefined) return each.compensatedAtMs === undefined
-      return each.order === undefined && (isForward || each.name === ON_COMPENSATED)
-    })
+  /** The entries whose outcomes the function has received, in that order. */
+  get delivered(): readonly Entry[] {
+    return this.entries
+      .filter(({ delivery }) => delivery.state === 'delivered')
+      .toSorted((one, other) => orderOf(one) - orderOf(other))
+  }
+
+  /** The steps and compensations whose attempts have failed or been delayed, and that the run still needs. */
+  get failing(): readonly Failing[] {
+    const failing: Failing[] = []
+    for (const entry of this.entries) {
+      const { setback } = taskOf(entry)
+      if (setback !== undefined && this.#isNeeded(entry)) failing.push({ entry, setback })
+    }
+    return failing
+  }
+
+  #isNeeded(entry: Entry): boolean {
+    if (entry.undo !== undefined) return !hasEnded(entry.undo)
+    return needsOutcome(entry) && (this.failure === undefined || entry.name === ON_COMPENSATED)
+  }
+
+  /** A `position` that follows all others. */
+  get nextPosition(): number {
+    return 1 + this.entries.reduce((last, { position }) => Math.max(last, position), -1)
   }
 
   copy(): Journal {
-    const copy = new Journal(this.#header, new Map(this.#entries), this.#recent)
-    return Object.assign(copy, { hasArchive: this.hasArchive })
+    const { header, phase, hasArchive } = this
+    return new Journal({ header, phase, entries: this.#entries, recent: this.#recent, hasArchive })
   }
 
   get(name: string): Entry | undefined {
     return this.#entries.get(name)
   }
 
-  /** Adds or replaces an entry, and returns the new one. */
-  set(entry: Entry, changes: Partial<Entry> = {}): Entry {
-    const changed = { ...entry, ...changes }
-    this.#entries.set(entry.name, changed)
+  /** Adds or replaces an entry, and returns the new one. The phase follows the pivots that the entries record. */
+  set(before: Entry, changes: Partial<Omit<Entry, 'step'>> = {}): Entry {
+    const entry = { ...before, ...changes }
+    this.#entries.set(entry.name, entry)
     this.#list = undefined
     this.#recent.add(entry.name)
     this.isChanged = true
-    return changed
+    if (this.failure !== undefined || this.#phase.state === 'committed') return entry
+    if (entry.isPivot ? entry.step.state === 'succeeded' : entry.children?.pivot === 'passed')
+      this.enter({ state: 'committed' })
+    else if (entry.isPivot)
+      this.enter({ state: this.entries.some(isUnknownPivot) ? 'pivoting' : 'reversible' })
+    return entry
+  }
+
+  /** Moves a task of an entry to its next state, and returns the new entry. By default it is the task in progress. */
+  move(
+    entry: Entry,
+    next: TaskState & Partial<Attempts>,
+    which: 'step' | 'undo' = entry.undo === undefined ? 'step' : 'undo',
+  ): Entry {
+    const task = entry[which]
+    assert(task !== undefined, 'only a compensation that has begun can move')
+    assertTransition(TRANSITIONS.task, task.state, next.state)
+    const { effect, input, sentAtMs, keyExpiresAtMs, setback, history } = task
+    return this.set({
+      ...entry,
+      [which]: { effect, input, sentAtMs, keyExpiresAtMs, setback, history, ...next },
+    })
+  }
+
+  /** Moves the run to its next phase. */
+  enter(phase: Phase): void {
+    assertTransition(TRANSITIONS.run, this.#phase.state, phase.state)
+    this.#phase = phase
+    this.isChanged = true
   }
 
   setHeader(changes: Partial<Header>): void {
@@ -225,18 +193,40 @@ export class Journal {
     this.isChanged = true
   }
 
-  /** Decides to compensate the run. The first failure is the one that is kept. */
+  /** Decides to compensate the run. */
   fail(failure: StoredFailure): void {
-    if (this.#header.failure !== undefined) return
-    this.setHeader({ failure, pivot: undefined })
+    this.enter({ state: 'compensating', failure })
     this.notices.push({ change: 'compensating', detail: failure.message })
   }
 
-  /** Returns a `position` or an `order` that follows all others. */
-  next(field: 'position' | 'order'): number {
-    let last = -1
-    for (const entry of this.#entries.values()) last = Math.max(last, entry[field] ?? -1)
-    return last + 1
+  /** Notes that a run which has failed has nothing left to compensate. */
+  end(failure: StoredFailure): void {
+    const hasUndone = this.entries.some(wasUndone) || hasEnded(this.get(ON_COMPENSATED)?.step)
+    this.enter({ state: 'ended', failure, hasUndone })
+  }
+
+  /** Notes that the function receives the outcome of a step now, and returns the new entry. */
+  deliver(entry: Entry): Entry {
+    const order = 1 + this.entries.reduce((last, each) => Math.max(last, orderOf(each)), -1)
+    return this.set(entry, { delivery: { state: 'delivered', order } })
+  }
+
+  /**
+   * Takes the function back to where it waited for a step whose outcome it has received, and returns the new entry.
+   *
+   * The function may go another way from there, so all later and all open steps are detached. Each keeps its
+   * outcome, which is delivered if the function asks for the step again. No step therefore runs twice.
+   */
+  rewind(to: Entry): Entry {
+    for (const entry of this.entries) {
+      const { delivery, kind } = entry
+      if (kind === 'since' || delivery.state === 'detached') continue
+      if (delivery.state !== 'delivered') this.set(entry, { delivery: { state: 'detached' } })
+      else if (delivery.order > orderOf(to))
+        this.set(entry, { delivery: { state: 'detached', order: delivery.order } })
+    }
+    this.isRewound = true
+    return this.set(to, { delivery: { state: 'pending' } })
   }
 
   /** Notes that the recent entries move to `hf.workflow_step`. */
@@ -246,19 +236,15 @@ export class Journal {
   }
 }
 
-/** True if a step has an outcome, whether or not the function has received it. */
-export function hasEnded(entry: Entry | undefined): entry is Entry {
-  return entry !== undefined && (entry.output ?? entry.failure) !== undefined
+/** Returns -1 unless the function has received the outcome. */
+function orderOf({ delivery }: Entry): number {
+  return delivery.state === 'delivered' ? delivery.order : -1
 }
 
-/** True if a step has an effect that may have to be undone. */
-export function mayNeedUndo(entry: Entry): boolean {
-  return entry.compensatedAtMs === undefined && (entry.mayHaveEffect ?? entry.isInFlight) === true
-}
-
-/** Returns the number of the next attempt of a step, or of its compensation once that has begun. */
-export function attemptOf({ compensating, history, compensationHistory, setback }: Entry): number {
-  const last = (compensating === undefined ? history : compensationHistory)?.at(-1)
-  // Version 0.2 has counted only failures.
-  return 1 + (last?.attempt ?? setback?.failures ?? 0)
+function assertTransition<State extends string>(
+  table: Readonly<Record<State, readonly State[]>>,
+  from: State,
+  to: State,
+): void {
+  assert(from === to || table[from].includes(to), `the state '${to}' cannot follow '${from}'`)
 }

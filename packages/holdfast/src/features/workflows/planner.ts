@@ -10,13 +10,17 @@
  *   P1. A step is identified by its name, never by its position.
  *   P2. A call, its input and its compensation are recorded before the call is sent, so no effect is forgotten.
  *   P3. Every step that may have had an effect is compensated, one at a time, in reverse order.
- *   P4. The pivot runs alone, and nothing is compensated while it may have taken effect.
+ *   P4. A run is not compensated while a pivot of its own or of a descendant may have taken effect. Its first pivot
+ *       runs alone. While the outcome of one of its pivots is unknown, the function receives no failure and no timer.
  *   P5. A mistake in the function parks the run. Only a cancellation then compensates it.
  *   P6. A declared compensation also follows a business error, because the callee's prepare phase may have had
  *       effects. If the function catches a step's error, that step is compensated before the next one starts.
  *   P7. The timeout never undoes a run that has no step left. Timers and events from before the timeout count
  *       even if the worker is late, and calls in flight get to finish.
  *   P8. An event that a wait cannot read blocks neither later events nor the timeout of the wait.
+ *   P9. When the function has ended, the run finishes its open steps, except that it stops and compensates those that
+ *       have lost (`open-steps.ts`). Until then, a wait that has lost takes no event, and such a pivot does not start.
+ *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { TRANSACTION_MS } from '../jobs/index.ts'
@@ -27,15 +31,9 @@ import { unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import type { EdgeOperation } from '../../model/index.ts'
 import type { SerializedWork } from '../../model/serialization/index.ts'
-import {
-  type Entry,
-  hasEnded,
-  type Journal,
-  mayNeedUndo,
-  ON_COMPENSATED,
-  type Sent,
-} from './journal.ts'
-import { type Action, halt } from './outcomes.ts'
+import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { findLostSteps, findSleepsBeforeSteps, findUnhandledSteps } from './open-steps.ts'
+import { type Action, halt, stateAfter, withAttempts } from './outcomes.ts'
 import {
   CANNOT_CONTINUE,
   parseEvent,
@@ -44,7 +42,22 @@ import {
   type ReplaySource,
   type StoredEvent,
 } from './replay.ts'
-import type { CallRequest, Request, TimerRequest } from './requests.ts'
+import type { CallRequest, FunctionRequest, Request, TimerRequest } from './requests.ts'
+import {
+  type Attempts,
+  type Entry,
+  hasEnded,
+  isInFlight,
+  isUnknownPivot,
+  mayHaveEffect,
+  needsOutcome,
+  NEW_TASK,
+  savedOutputOf,
+  type StepIdentity,
+  type StoredFailure,
+  taskOf,
+} from './states.ts'
+import { stepKeysOf } from './tree.ts'
 import {
   decodeResult,
   describeProblem,
@@ -90,11 +103,12 @@ export interface Circumstances {
    * arrived meanwhile would make the save fail (`dependsOnEvents`), and so roll back the step.
    */
   readonly isInTransaction: boolean
-  /**
-   * True if the run may do what cannot be undone: start a pivot, or call `again`. It is false for a child
-   * whose parent may still have to compensate it.
-   */
-  readonly mayCommit: boolean
+  /** True for a child whose parent may compensate it after it has completed. */
+  readonly mayBeUndone: boolean
+  /** The keys of waiting steps whose children are known to have no news, as of `inbox`. */
+  readonly quietSteps?: ReadonlySet<string>
+  /** If the pivot of a descendant has kept the run from failing, the time at which to propose that again. */
+  readonly proposeAtMs?: number | undefined
 }
 
 /** What becomes of the run when the journal is saved. */
@@ -127,6 +141,8 @@ export interface Plan {
   readonly dependsOnEvents: boolean
   /** True if the run's timeout has passed while steps were left. */
   readonly isOverdue: boolean
+  /** Why a run with descendants should fail. The worker decides that in a transaction which cancels them (P4). */
+  readonly proposal: StoredFailure | undefined
 }
 
 const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
@@ -134,7 +150,11 @@ const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
 const EVENT_RECHECK_MS = { min: 1_000, max: 300_000 }
 
-const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
+/** The share of a key's retention in which attempts may start. The rest is for the last attempt to arrive. */
+const KEY_RETENTION_RATIO = 0.98
+
+const KEY_EXPIRED =
+  'it may have taken effect, and its receiver may no longer retain the idempotency key. Find out what has happened'
 
 /**
  * Advances the journal as far as possible without I/O. `replay` must match the journal. Planning advances it
@@ -145,7 +165,8 @@ export async function plan(
   replay: Replay,
   circumstances: Circumstances,
 ): Promise<Plan> {
-  return new Planner(journal, replay, circumstances).plan()
+  const current = journal.isRewound ? await Replay.of(circumstances.source, journal) : replay
+  return new Planner(journal, current, circumstances).plan()
 }
 
 /** True if an action runs in a transaction, which also saves the journal. */
@@ -170,6 +191,18 @@ function workOf({ requests }: Replay, step: string): object | undefined {
   return request !== undefined && 'work' in request ? request.work : undefined
 }
 
+function namesOf(steps: readonly { readonly name: string }[]): string[] {
+  return steps.map(({ name }) => name)
+}
+
+/** Orders outcomes for delivery: first those that the function had before a rewind, as it had them, and then by time. */
+function byArrival(one: Entry, other: Entry): number {
+  const order = ({ delivery }: Entry): number =>
+    (delivery.state === 'detached' ? delivery.order : undefined) ?? Number.MAX_SAFE_INTEGER
+  const time = ({ step }: Entry): number => (hasEnded(step) ? step.endedAtMs : 0)
+  return order(one) - order(other) || time(one) - time(other)
+}
+
 class Planner {
   readonly #journal: Journal
   readonly #circumstances: Circumstances
@@ -181,6 +214,10 @@ class Planner {
   #hasDueWork = false
   #dependsOnEvents = false
   #isOverdue = false
+  /** Why the run fails, or would fail if it had no descendants. Nothing goes forward once it is set. */
+  #failure: StoredFailure | undefined
+  /** The sleeps that a function which has ended still needs, because steps follow them. */
+  #neededSleeps: readonly string[] = []
   /**
    * True if a replay has differed from the function's first execution. The run then waits for an operator. A
    * worker that tried it again would have only the replay, and would continue without noticing the mistake.
@@ -198,23 +235,38 @@ class Planner {
     let end: Next | undefined
     try {
       if (this.#replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
-      if (this.#replay.misfit === undefined && this.#isFailed) end = await this.#backward()
+      if (this.#replay.misfit === undefined && journal.failure)
+        end = await this.#backward(journal.failure)
     } catch (error) {
       this.#replay.reportMistake(describeProblem(error))
       end = this.#parkForMistake()
     }
     if (this.#replay.misfit !== undefined) end = this.#parkForMistake()
     else this.#noteSteps()
-    const isBusy = this.#actions.length > 0 || journal.entries.some(({ isInFlight }) => isInFlight)
+    const proposal = this.#propose()
+    const hasTimedOut =
+      journal.failure?.reason === 'timeout' &&
+      journal.notices.some(({ change }) => change === 'compensating')
+    const isBusy =
+      this.#actions.length > 0 || proposal !== undefined || journal.entries.some(isInFlight)
     const wakeAtMs = this.#wakeAtMs
     const idle: Next = this.#hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
     return {
       next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
       replay: this.#replay,
       actions: this.#actions,
-      dependsOnEvents: this.#dependsOnEvents,
+      dependsOnEvents: this.#dependsOnEvents || hasTimedOut,
       isOverdue: this.#isOverdue,
+      proposal,
     }
+  }
+
+  #propose(): StoredFailure | undefined {
+    const { proposeAtMs = 0, now, mayStart } = this.#circumstances
+    if (this.#failure === undefined || this.#isFailed) return undefined
+    this.#hasDueWork = proposeAtMs <= now.earliestMs
+    this.#wakeAtMs = this.#hasDueWork ? Infinity : proposeAtMs
+    return this.#hasDueWork && mayStart ? this.#failure : undefined
   }
 
   /**
@@ -224,10 +276,8 @@ class Planner {
   #noteSteps(): void {
     const journal = this.#journal
     const { isChanged, entries } = journal
-    const undoing = entries.filter(
-      (each) => each.compensating && each.compensatedAtMs === undefined,
-    )
-    const open = this.#isFailed || this.#replay.ending !== undefined ? [] : this.#replay.open
+    const undoing = entries.filter(({ undo }) => undo !== undefined && !hasEnded(undo))
+    const open = this.#isFailed ? [] : this.#open
     journal.setHeader({
       steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
     })
@@ -235,7 +285,18 @@ class Planner {
   }
 
   get #isFailed(): boolean {
-    return this.#journal.header.failure !== undefined
+    return this.#journal.failure !== undefined
+  }
+
+  /** The open steps that the run still needs (P9). */
+  get #open(): readonly Request[] {
+    const { open, ending } = this.#replay
+    if (ending === undefined) return open
+    return open.filter((request) => {
+      if (isTimer(request)) return this.#neededSleeps.includes(request.name)
+      const entry = this.#journal.get(request.name)
+      return entry?.delivery.state !== 'dropped' || needsOutcome(entry)
+    })
   }
 
   get #cycleStartMs(): number {
@@ -244,8 +305,8 @@ class Planner {
 
   /** When the run times out, or `Infinity` if it no longer can. */
   get #timeoutAtMs(): number {
-    const { pivot, timeoutMs = Infinity } = this.#journal.header
-    if (pivot !== undefined || this.#isFailed) return Infinity
+    const { timeoutMs = Infinity } = this.#journal.header
+    if (this.#journal.phase.state !== 'reversible') return Infinity
     return this.#cycleStartMs + timeoutMs
   }
 
@@ -267,13 +328,15 @@ class Planner {
 
   /** Parks the run if a step or a compensation has stopped, and will not be retried without an operator. */
   #parkForOperator(): Next | undefined {
-    const all = this.#journal.failingEntries.filter(
-      ({ setback, kind }) => setback.retryAtMs === undefined && kind !== 'wait',
+    const all = this.#journal.failing.filter(
+      ({ entry }) =>
+        taskOf(entry).state === 'halted' &&
+        (this.#isFailed || this.#replay.requests.has(entry.name)),
     )
     // A retry of the run repeats every halted step, so the operator must see one that may have taken effect.
     const halted = all.find(({ setback }) => setback.code === 'HF_OUTCOME_UNKNOWN') ?? all[0]
     if (halted === undefined) return undefined
-    const subject = `${halted.compensating ? 'The compensation of step' : 'Step'} '${halted.name}'`
+    const subject = `${halted.entry.undo ? 'The compensation of step' : 'Step'} '${halted.entry.name}'`
     const reason = `${subject} needs an operator: ${halted.setback.error}`
     return { kind: 'park', reason, code: halted.setback.code, needsOperator: true }
   }
@@ -291,70 +354,144 @@ class Planner {
       journal.setHeader({ timeoutMs })
     this.#replay.checkEventTypes(this.#circumstances.inbox.events.map(({ type }) => type))
     this.#recordChanges()
-    do this.#decideFailure()
-    while (!this.#isFailed && this.#replay.problem === undefined && (await this.#deliverNext()))
-    if (this.#isFailed) return undefined
-    if (this.#replay.problem !== undefined) return this.#parkForMistake()
-    const steps = this.#replay.open.filter((each) => !isTimer(each))
-    // A failed step whose error the function has caught is compensated before anything else starts (P6).
-    const caught = journal.entries.findLast(
-      (each) => each.failure !== undefined && each.order !== undefined && this.#needsUndo(each),
+    do await this.#decideFailure()
+    while (
+      this.#failure === undefined &&
+      this.#replay.problem === undefined &&
+      (await this.#deliverNext())
     )
+    if (this.#failure !== undefined) return undefined
+    if (this.#replay.problem !== undefined) return this.#parkForMistake()
     const parked = this.#parkForOperator()
     if (parked !== undefined) return parked
-    if (this.#replay.ending !== undefined && caught === undefined) return this.#end(steps)
-    if (this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
-    if (caught !== undefined) await this.#undo(caught)
-    else for (const request of this.#startable(steps)) await this.#start(request)
+    const open = this.#open
+    const hasStepsLeft = this.#replay.ending === undefined || open.length > 0
+    if (hasStepsLeft && this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
+    // A step that the function has gone on without is compensated before another one starts (P6, P9).
+    const unwanted = journal.entries.findLast(
+      (each) =>
+        (each.delivery.state === 'dropped' ||
+          (each.delivery.state === 'delivered' && each.step.state === 'failed')) &&
+        this.#needsUndo(each),
+    )
+    const steps = open.filter((each) => !isTimer(each))
+    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) await this.#undo(unwanted)
+    else if (!hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
+    else
+      for (const request of await this.#startable(steps, unwanted !== undefined))
+        await this.#start(request)
     return this.#parkForOperator()
   }
 
   /**
-   * Fails the run if the function has aborted it, if a step's error was not caught, or if the run is
-   * canceled. Once the pivot may have taken effect, the first two are mistakes, and a cancellation is not
-   * applied (P4).
+   * Fails the run if a step or the function has aborted it, if a step's error was not caught, or if the run is
+   * canceled. While its first pivot is in progress, that decision waits. After a pivot, the run cannot fail (P4).
    */
-  #decideFailure(): void {
+  async #decideFailure(): Promise<void> {
     const journal = this.#journal
-    const { ending, problem } = this.#replay
-    const { cancelReason } = this.#circumstances.inbox
-    const { pivot } = journal.header
-    const failure =
-      ending?.kind === 'aborted'
-        ? ({
-            reason: 'aborted',
-            code: ending.code,
-            message: `The function aborted the run: ${ending.code}`,
-          } as const)
-        : ending?.kind === 'failed'
-          ? journal.get(ending.step)?.failure
-          : undefined
-    if (failure !== undefined && pivot !== undefined)
-      this.#replay.reportMistake(
-        `${failure.message}. That is after the pivot, so nothing can be undone. Handle it in the function, and deploy`,
+    const { inbox, now } = this.#circumstances
+    const { state } = journal.phase
+    if (state === 'pivoting') return
+    for (const entry of journal.entries) {
+      const { step, delivery } = entry
+      if (
+        step.state !== 'failed' ||
+        step.failure.reason !== 'aborted' ||
+        delivery.state === 'dropped'
       )
-    else if (failure !== undefined && problem === undefined) journal.fail(failure)
-    else if (cancelReason !== null && pivot === undefined)
-      journal.fail({ reason: 'canceled', message: cancelReason })
+        continue
+      if (state === 'reversible') return this.#fail(step.failure)
+      const error = `\`abort('${step.failure.code}')\` was called after the pivot, where nothing can be undone`
+      halt(journal, entry, now.earliestMs, `${error}. Return \`fail\` instead, and catch that`)
+    }
+    const { ending, problem } = this.#replay
+    const failure = this.#failureOfFunction()
+    if (state === 'committed') {
+      if (ending?.kind === 'failed') await this.#reopenUncaught(ending.step)
+      else if (failure !== undefined)
+        this.#replay.reportMistake(
+          `${failure.message}. That is after the pivot, so nothing can be undone. ` +
+            'Handle it in the function, and deploy',
+        )
+    } else if (failure !== undefined && problem === undefined) this.#fail(failure)
+    else if (inbox.cancelReason !== null)
+      this.#fail({ reason: 'canceled', message: inbox.cancelReason })
+  }
+
+  #failureOfFunction(): StoredFailure | undefined {
+    const { ending } = this.#replay
+    if (ending?.kind === 'aborted')
+      return {
+        reason: 'aborted',
+        code: ending.code,
+        message: `The function aborted the run: ${ending.code}`,
+      }
+    const step = ending?.kind === 'failed' ? this.#journal.get(ending.step)?.step : undefined
+    return step?.state === 'failed' ? step.failure : undefined
+  }
+
+  /** Fails the run, or only proposes that if it has descendants, whose pivots the journal does not show. */
+  #fail(failure: StoredFailure): void {
+    this.#failure = failure
+    if (stepKeysOf(this.#journal).length === 0) this.#journal.fail(failure)
+  }
+
+  /** Returns those of the named steps that have lost, while the function waits for another one (P9). */
+  async #findLost(names: readonly string[]): Promise<readonly string[]> {
+    const { open, ending } = this.#replay
+    if (ending !== undefined || open.length === 1) return []
+    const lost = await findLostSteps(this.#circumstances.source, this.#journal, names)
+    return lost.length < open.length ? lost : []
+  }
+
+  /** Drops the open steps of a function that has ended if they have lost, and finds the sleeps that it needs (P9). */
+  async #dropLostSteps(): Promise<void> {
+    const journal = this.#journal
+    const { source } = this.#circumstances
+    const { open, failedSteps } = this.#replay
+    const steps = open.filter(
+      (each) => !isTimer(each) && journal.get(each.name)?.delivery.state !== 'dropped',
+    )
+    const sleeps = await findSleepsBeforeSteps(
+      source,
+      journal,
+      namesOf(open.filter(({ kind }) => kind === 'sleep')),
+    )
+    const lost = await findLostSteps(source, journal, [...namesOf(steps), ...sleeps])
+    this.#neededSleeps = sleeps.filter((name) => !lost.includes(name))
+    // An error can make a function skip an `await`. Otherwise the helper may be meant to end with the run, or not.
+    if (this.#neededSleeps.length > 0 && failedSteps.length === 0)
+      throw workflowValues.invalidValue(
+        `The function has ended, but a helper that it has not awaited sleeps in step '${this.#neededSleeps[0]}'. ` +
+          'Await the helper. If it should stop when the other work is done, pass both to `Promise.race`',
+      )
+    for (const request of steps.filter(({ name }) => lost.includes(name)))
+      journal.set(journal.get(request.name) ?? this.#create(request), {
+        delivery: { state: 'dropped' },
+      })
   }
 
   /** Gives the function one more outcome. Returns false if there is none. */
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
-    const { open, ending } = this.#replay
-    // No sleep or wait ends while the pivot is in progress (P4). One that is still open when the function
-    // ends has lost a race, and is dropped.
-    const timers =
-      ending === undefined && journal.header.pivot !== 'sent' ? open.filter(isTimer) : []
+    const { ending, open } = this.#replay
+    if (ending?.kind === 'failed' || ending?.kind === 'aborted') return false
+    if (ending !== undefined && open.length > 0) await this.#dropLostSteps()
+    // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
+    const isHeld = journal.entries.some(isUnknownPivot)
     const [ended] = open
-      .map(({ name }) => journal.get(name))
-      .filter(hasEnded)
-      .toSorted((one, other) => (one.endedAtMs ?? 0) - (other.endedAtMs ?? 0))
-    const found = ended ?? (timers.length > 0 ? await this.#endFirstTimer(timers) : undefined)
+      .flatMap(({ name }) => journal.get(name) ?? [])
+      .filter(
+        ({ step, delivery }) =>
+          delivery.state !== 'dropped' && (isHeld ? step.state === 'succeeded' : hasEnded(step)),
+      )
+      .toSorted(byArrival)
+    const timers = ended === undefined ? this.#open.filter(isTimer) : []
+    for (const request of timers) this.#beginTimer(request)
+    const found = timers.length > 0 && !isHeld ? await this.#endFirstTimer(timers) : ended
     if (found === undefined) return false
-    const entry = journal.set(found, { order: journal.next('order') })
+    const entry = journal.deliver(found)
     await this.#replay.deliver(entry)
-    if (await this.#reopenUncaught()) return true
     this.#recordChanges()
     if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
       await this.#continueFromReplay(entry)
@@ -368,40 +505,37 @@ class Planner {
   }
 
   /**
-   * Reopens a step that has failed after the pivot, if the function has not caught its error. Returns true if
-   * it has reopened one.
+   * Reopens a step that has failed after a pivot, if the function has not caught its error.
    *
    * Such a run can be neither compensated nor finished. So the failure is removed from the journal, and a new
    * replay waits for the step again. If steps in a `catch` or `finally` block have run since the failure,
    * only an operator can decide to repeat the failed step. Those later steps keep their results, and never
    * run twice.
    */
-  async #reopenUncaught(): Promise<boolean> {
+  async #reopenUncaught(uncaught: string): Promise<void> {
     const journal = this.#journal
     const { source, now } = this.#circumstances
-    const { ending } = this.#replay
-    const failed = ending?.kind === 'failed' ? journal.get(ending.step) : undefined
-    if (journal.header.pivot !== 'passed' || failed === undefined || failed.compensating)
-      return false
-    const later = journal.entries.filter(({ order = -1 }) => order > (failed.order ?? 0))
-    const entry = journal.set(failed, {
-      order: undefined,
-      failure: undefined,
-      endedAtMs: undefined,
-    })
-    for (const each of later) journal.set(each, { order: undefined })
+    const failed = journal.get(uncaught)
+    assert(failed?.step.state === 'failed', 'the function has received the failure')
+    const { step, undo, generation } = failed
+    // The step can be reopened once its compensation has ended.
+    if (undo !== undefined && !hasEnded(undo)) return
+    const { delivered } = journal
+    const later = delivered.slice(delivered.indexOf(failed) + 1).map(({ name }) => `'${name}'`)
+    let entry = journal.rewind(failed)
+    // A step that has been undone must not be taken for a repetition.
+    if (undo !== undefined)
+      entry = {
+        ...entry,
+        step: { ...NEW_TASK, history: step.history },
+        undo: undefined,
+        generation: generation + 1,
+      }
+    const { setback } = entry.step
+    const cause = later.length > 0 ? `${later.join(', ')} ran after it failed. ` : ''
+    if (later.length === 0 && setback !== undefined) journal.move(entry, stateAfter(setback))
+    else halt(journal, entry, now.earliestMs, toStoredText(cause + step.failure.message))
     this.#replay = await Replay.of(source, journal)
-    if (later.length === 0) return true
-    const names = later.map(({ name }) => `'${name}'`).join(', ')
-    halt(
-      journal,
-      entry,
-      now.earliestMs,
-      toStoredText(`${names} ran after it failed. ${failed.failure?.message}`),
-    )
-    for (const each of this.#replay.unreached) journal.set(each, { isDetached: true })
-    this.#replay = await Replay.of(source, journal)
-    return true
   }
 
   /**
@@ -430,18 +564,23 @@ class Planner {
   /** Ends the sleep or the wait whose time or event came first. */
   async #endFirstTimer(timers: readonly TimerRequest[]): Promise<Entry | undefined> {
     const journal = this.#journal
-    let first: { entry: Entry; atMs: number; event: PendingEvent | undefined } | undefined
+    const endings: { name: string; entry: Entry; atMs: number; event: PendingEvent | undefined }[] =
+      []
     for (const request of timers) {
-      const { dueAtMs = 0 } = journal.get(request.name) ?? this.#beginTimer(request)
+      const { name } = request
+      const entry = journal.get(name)
+      assert(entry?.step.state === 'sleeping', 'an open timer has begun')
+      const { dueAtMs } = entry.step
       const event = await this.#findEvent(request, dueAtMs)
-      if (event === undefined && !this.#isDue(dueAtMs)) continue
-      if (event === undefined && request.kind === 'wait' && this.#circumstances.isInTransaction) {
+      if (event === undefined ? !this.#isDue(dueAtMs) : !this.#replay.isAwaited(name)) continue
+      if (event === undefined && request.kind === 'wait' && this.#circumstances.isInTransaction)
         this.#hasDueWork = true
-        continue
-      }
-      const [entry, atMs] = [journal.get(request.name), event?.receivedAtMs ?? dueAtMs]
-      if (entry !== undefined && atMs < (first?.atMs ?? Infinity)) first = { entry, atMs, event }
+      else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
     }
+    const lost = await this.#findLost(namesOf(endings.filter(({ event }) => event !== undefined)))
+    const [first] = endings
+      .filter(({ name }) => !lost.includes(name))
+      .toSorted((one, other) => one.atMs - other.atMs)
     if (first === undefined) return undefined
     const { event } = first
     if (event !== undefined) journal.takenEvents.push(event.number)
@@ -449,19 +588,27 @@ class Planner {
     const output =
       event && JSON.stringify({ type: event.type, payload: event.payload, version: event.version })
     const endedAtMs = this.#circumstances.now.earliestMs
-    const entry = journal.set(first.entry, { output: output ?? '', endedAtMs, setback: undefined })
+    const entry = journal.move(first.entry, {
+      state: 'succeeded',
+      output: output ?? '',
+      endedAtMs,
+      setback: undefined,
+    })
     journal.notices.push({ change: 'step-completed', entry, detail: event?.type })
     return entry
   }
 
-  #beginTimer(request: TimerRequest): Entry {
+  #beginTimer(request: TimerRequest): void {
+    if (this.#journal.get(request.name)?.step.state === 'sleeping') return
     const { now } = this.#circumstances
     const { inMs = 0, atMs } = this.#checked(request, () =>
       toDueTime(request.until, workflowValues.invalidValue),
     )
-    const entry = this.#journal.set(this.#create(request), { dueAtMs: atMs ?? now.latestMs + inMs })
+    const entry = this.#journal.move(this.#create(request), {
+      state: 'sleeping',
+      dueAtMs: atMs ?? now.latestMs + inMs,
+    })
     this.#journal.notices.push({ change: 'step-started', entry })
-    return entry
   }
 
   /**
@@ -489,40 +636,30 @@ class Planner {
       }
     }
     const entry = journal.get(name)
-    if (entry === undefined || (error ?? entry.setback) === undefined) return undefined
-    if (error === undefined) return void journal.set(entry, { setback: undefined })
+    if (entry === undefined || (error ?? entry.step.setback) === undefined) return undefined
+    if (error === undefined) return void journal.set(withAttempts(entry, { setback: undefined }))
     // An event could not be read or matched. Record the error, and check again at growing intervals, because
     // another release may be able to read the event (P8).
-    const { sinceMs = now.earliestMs } = entry.setback ?? {}
+    const { sinceMs = now.earliestMs } = entry.step.setback ?? {}
     const { min, max } = EVENT_RECHECK_MS
     const retryAtMs = now.latestMs + Math.min(Math.max(min, now.earliestMs - sinceMs), max)
-    if (entry.setback === undefined)
+    if (entry.step.setback === undefined)
       journal.notices.push({ change: 'step-failed', entry, detail: error })
-    journal.set(entry, { setback: { error, failures: 0, sinceMs, retriedMs: 0, retryAtMs } })
+    journal.set(
+      withAttempts(entry, { setback: { error, failures: 0, sinceMs, retriedMs: 0, retryAtMs } }),
+    )
     this.#isDue(retryAtMs)
     return undefined
   }
 
-  /**
-   * Finishes the run, or begins its next cycle, after the function has ended.
-   *
-   * `steps` are still open, for example because they have lost a race. The run waits for those with an
-   * attempt in flight. Any other is a mistake, because to start or repeat it now could contradict what the
-   * function has done.
-   */
-  async #end(steps: readonly Request[]): Promise<Next | undefined> {
+  /** Finishes the run, or begins its next cycle, after the function and its steps have ended. */
+  async #end(): Promise<Next> {
     const { ending } = this.#replay
-    const left = steps.find(({ name }) => this.#journal.get(name)?.isInFlight !== true)
-    if (left !== undefined)
-      throw workflowValues.invalidValue(
-        `The function has ended, but step '${left.name}' has not. Await every step. ` +
-          'To limit its time, use its `timeout` and `retry` instead of a race',
-      )
-    if (steps.length > 0) return undefined
+    await this.#assertAwaited()
     if (ending?.kind === 'returned')
       return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
-    this.#assertMayCommit('`again`')
+    this.#assertMayRepeat()
     const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
     // Cycles start at least a second apart. If an event has started this one early, count that second from
     // now.
@@ -530,92 +667,159 @@ class Planner {
     return { kind: 'again', input, wakeAtMs: startMs + CYCLE_MS_MIN }
   }
 
+  /**
+   * Throws if the function has ended without awaiting a sleep or a step that has failed. A function that has caught an
+   * error is excused, because that error may have made it skip the `await`.
+   */
+  async #assertAwaited(): Promise<void> {
+    const replay = this.#replay
+    const unhandled = replay.hasConcurrentFailure
+      ? await findUnhandledSteps(this.#circumstances.source, this.#journal)
+      : []
+    if (replay.failedSteps.some((name) => !unhandled.includes(name))) return
+    const [failed] = unhandled
+    if (failed !== undefined)
+      throw workflowValues.invalidValue(
+        `Step '${failed}' has failed, but it is not awaited. Await it, or add \`.catch\` if it may fail`,
+      )
+    for (const { name, kind } of replay.requests.values())
+      if (kind === 'sleep' && !replay.isAwaited(name))
+        throw workflowValues.invalidValue(
+          `Step '${name}' is not awaited, so the function has not slept. Await it`,
+        )
+  }
+
+  /** Throws if `again` would end a cycle whose steps the parent may still want to undo. */
+  #assertMayRepeat(): void {
+    const { entries, phase, header } = this.#journal
+    if (!this.#circumstances.mayBeUndone || phase.state === 'committed' || header.hasEarlierPivot)
+      return
+    const standing = entries.find(
+      (each) => this.#needsUndo(each) && each.children?.mayUndo !== false,
+    )
+    if (standing !== undefined)
+      throw workflowValues.invalidValue(
+        `After \`again\`, step '${standing.name}' could not be undone, but the parent may still be compensated. ` +
+          'To keep its effect in that case, start this child with `compensate: false`',
+      )
+  }
+
   /** Fails the run because of its timeout, as soon as no call is in flight (P7). */
   #timeOut(): undefined {
     const { entries } = this.#journal
     this.#isOverdue = true
     this.#wakeAtMs = Infinity
-    if (entries.some(({ kind, isInFlight }) => isInFlight === true && kind === 'call')) return
-    this.#dependsOnEvents = true
+    if (entries.some((each) => each.kind === 'call' && isInFlight(each))) return
     const message = `The run timed out: its \`timeout\` is ${this.#timeoutAtMs - this.#cycleStartMs} ms`
-    this.#journal.fail({ reason: 'timeout', message })
+    this.#fail({ reason: 'timeout', message })
   }
 
   /**
-   * Returns the open steps that may start. The first pivot waits until only pivots are left, and no other
-   * step starts while it is in progress (P4).
+   * Returns the open steps that may start. The first pivot waits for all other steps that have not lost, and none
+   * starts while it is in progress (P4). A compensation that is due lets only pivots with unknown outcomes go first.
    */
-  #startable(steps: readonly Request[]): readonly Request[] {
-    if (this.#journal.header.pivot === 'passed') return steps
-    const pivots = steps.filter(({ isPivot }) => isPivot)
-    const sent = pivots.find(({ name }) => this.#journal.get(name) !== undefined)
-    if (this.#journal.header.pivot !== 'sent' && pivots.length < steps.length)
-      return steps.filter(({ isPivot }) => !isPivot)
-    return sent === undefined ? pivots.slice(0, 1) : [sent]
+  async #startable(steps: readonly Request[], isUndoDue: boolean): Promise<readonly Request[]> {
+    const journal = this.#journal
+    const { state } = journal.phase
+    const unknown = namesOf(journal.entries.filter(isUnknownPivot))
+    if (state === 'pivoting' || isUndoDue) return steps.filter(({ name }) => unknown.includes(name))
+    const pivots = steps.filter(
+      ({ name, isPivot }) =>
+        isPivot && !unknown.includes(name) && !hasEnded(journal.get(name)?.step),
+    )
+    const others = steps.filter((each) => !pivots.includes(each))
+    if (pivots.length === 0 || (state === 'reversible' && journal.entries.some(isInFlight)))
+      return others
+    const lost = await this.#findLost(namesOf(state === 'committed' ? pivots : steps))
+    const wanted = pivots.filter(({ name }) => !lost.includes(name))
+    if (state === 'committed') return [...others, ...wanted]
+    const first = wanted.find(({ name }) => journal.get(name) !== undefined) ?? wanted[0]
+    return first !== undefined && others.every(({ name }) => lost.includes(name)) ? [first] : others
   }
 
   /** Plans the next attempt of a step, if one may start now. */
   async #start(request: Request): Promise<void> {
-    const journal = this.#journal
-    const known = journal.get(request.name)
-    if (!this.#mayAttempt(request, known)) return
-    if (request.isPivot === true) this.#assertMayCommit(`The pivot '${request.name}'`)
+    const known = this.#journal.get(request.name)
+    if ((known !== undefined && !needsOutcome(known)) || !this.#mayAttempt(request, known)) return
+    let entry = known ?? this.#create(request)
     // The entry is fixed once the step may have had an effect, or was refused. Until then it is rebuilt for
     // each attempt, so that a corrected release can still change the step.
-    const isFixed = known?.mayHaveEffect === true || known?.wasRefused === true
-    let entry = isFixed
-      ? known
-      : {
-          ...known,
-          ...this.#create(request),
-          startedAtMs: known?.startedAtMs ?? this.#circumstances.now.earliestMs,
-        }
-    if (request.kind === 'call') {
-      const sent = await this.#prepareCall(request, entry, request.operation, () => request.input)
-      if (sent === undefined) return
-      entry = { ...entry, ...sent }
+    if (known?.step.effect === 'none') {
+      const { step, generation, startedAtMs, children } = known
+      entry = { ...this.#create(request), step, generation, startedAtMs, children }
     }
-    if (request.kind === 'step') entry = { ...entry, mayHaveEffect: true }
-    this.#add({ request, entry, isCompensation: false })
+    let sent: Partial<Attempts> | undefined = {}
+    if (request.kind === 'call')
+      sent = await this.#prepareCall(
+        request,
+        entry,
+        entry.step,
+        request.operation,
+        () => request.input,
+      )
+    if (request.kind === 'step') sent = this.#prepareStep(request, entry)
+    if (sent !== undefined)
+      this.#add({ request, entry: withAttempts(entry, sent), isCompensation: false })
   }
 
-  /**
-   * Returns true if this plan can start an attempt of a step or of its compensation. The step must not be in
-   * flight, or waiting for a child or a retry.
-   */
+  /** Returns true if this plan can start an attempt of a step or of its compensation. */
   #mayAttempt(request: Request, entry: Entry | undefined): boolean {
-    const { inbox, mayStart } = this.#circumstances
-    if (entry?.isInFlight === true || entry?.children?.seenWakes === inbox.wakes) return false
-    if (entry?.setback !== undefined && !this.#isDue(entry.setback.retryAtMs ?? Infinity))
-      return false
-    this.#hasDueWork = true
-    return mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))
+    const { inbox, mayStart, quietSteps } = this.#circumstances
+    const task = entry === undefined ? NEW_TASK : taskOf(entry)
+    const isDue =
+      task.state === 'ready' ||
+      (task.state === 'retrying' && this.#isDue(task.setback.retryAtMs)) ||
+      (task.state === 'waiting' &&
+        task.seenWakes !== inbox.wakes &&
+        !quietSteps?.has(entry?.children?.key ?? ''))
+    this.#hasDueWork ||= isDue
+    return (
+      isDue && mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))
+    )
   }
 
-  /**
-   * Returns what has to be recorded before a call is sent (P2). If the callee may have forgotten the
-   * idempotency key of an earlier attempt, a retry could repeat the effect. It then halts the step, and
-   * returns `undefined`.
-   */
+  /** Returns what has to be recorded before the function of a step or its compensation runs, like `#prepareCall`. */
+  #prepareStep({ keyRetentionMs }: FunctionRequest, entry: Entry): Partial<Attempts> | undefined {
+    const times =
+      keyRetentionMs === undefined ? {} : this.#useKey(entry, taskOf(entry), keyRetentionMs)
+    return times && { ...times, effect: 'possible' }
+  }
+
+  /** Returns what has to be recorded before a call is sent (P2), or `undefined` if it must not be sent. */
   async #prepareCall(
     request: CallRequest,
-    sent: Sent,
+    entry: Entry,
+    earlier: Attempts,
     { operation }: EdgeOperation,
     inputOf: () => unknown,
-  ): Promise<Sent | undefined> {
+  ): Promise<Partial<Attempts> | undefined> {
+    const times =
+      operation.kind === 'command' ? this.#useKey(entry, earlier, operation.retentionMs) : {}
+    if (earlier.effect !== 'none') return times
+    const serialized = await this.#checked(request, () =>
+      workflowValues.serializeCallInput(operation.input, inputOf(), 'its input'),
+    )
+    return { ...times, input: serialized.text ?? '' }
+  }
+
+  /**
+   * Returns when an idempotency key was first used, and when it expires. If it may have expired, another attempt could
+   * repeat the effect. It then halts the entry, and returns `undefined` (P10).
+   */
+  #useKey(entry: Entry, earlier: Attempts, retentionMs: number): Partial<Attempts> | undefined {
     const { earliestMs, latestMs } = this.#circumstances.now
-    if (sent.mayHaveEffect !== true && sent.wasRefused !== true) {
-      const serialized = await this.#checked(request, () =>
-        workflowValues.serializeCallInput(operation.input, inputOf(), 'its input'),
-      )
-      const sentAtMs = operation.kind === 'command' ? earliestMs : undefined
-      return { input: serialized.text ?? '', sentAtMs }
-    }
-    const retentionMs = operation.kind === 'command' ? operation.retentionMs : Infinity
-    if (sent.wasRefused === true || latestMs - (sent.sentAtMs ?? latestMs) < retentionMs) return {}
-    const entry = this.#journal.get(request.name)
-    assert(entry !== undefined, 'P2: a call that may have had an effect has an entry')
-    halt(this.#journal, entry, earliestMs, KEY_EXPIRED)
+    const isRepeated = earlier.effect === 'possible'
+    // A step that had no `keyRetention` has not recorded when it was sent.
+    const sentAtMs = isRepeated ? (earlier.sentAtMs ?? entry.startedAtMs) : earliestMs
+    const keyExpiresAtMs = sentAtMs + Math.floor(retentionMs * KEY_RETENTION_RATIO)
+    if (!isRepeated || latestMs < keyExpiresAtMs) return { sentAtMs, keyExpiresAtMs }
+    halt(
+      this.#journal,
+      withAttempts(entry, { keyExpiresAtMs }),
+      earliestMs,
+      KEY_EXPIRED,
+      'HF_OUTCOME_UNKNOWN',
+    )
     return undefined
   }
 
@@ -627,26 +831,25 @@ class Planner {
     const journal = this.#journal
     const { request, entry, isCompensation } = action
     if (isTransactional(action)) return void this.#actions.push(action)
-    const { pivot, outputEpoch = 0 } = journal.header
+    const { outputEpoch = 0 } = journal.header
     const hasStream = this.#circumstances.source.workflow.output !== undefined
     if (hasStream && request.kind === 'step' && !isCompensation && journal.get(entry.name)) {
       journal.restartedSteps.push(entry.name)
       journal.setHeader({ outputEpoch: outputEpoch + 1 })
     }
-    if (request.isPivot === true && pivot === undefined) journal.setHeader({ pivot: 'sent' })
-    const startsOnlyOnce = (request.kind === 'step' && request.retry.maxAttempts === 1) || undefined
+    const startsOnlyOnce = request.kind === 'step' && request.retry.maxAttempts === 1
     this.#actions.push({
       ...action,
-      entry: journal.set(entry, { isInFlight: true, startsOnlyOnce }),
+      entry: journal.move(entry, { state: 'running', startsOnlyOnce }),
     })
   }
 
   /** Returns a new entry, without adding it to the journal. @throws HF_WORKFLOW_INVALID if the journal is full. */
-  #create(request: Pick<Entry, 'name' | 'kind' | 'target' | 'isPivot' | 'compensation'>): Entry {
+  #create(request: StepIdentity): Entry {
     const journal = this.#journal
     const { name, kind, target, isPivot, compensation } = request
     const chars = journal.entries.reduce(
-      (sum, { input = '', output = '' }) => sum + input.length + output.length,
+      (sum, each) => sum + (each.step.input?.length ?? 0) + (savedOutputOf(each)?.length ?? 0),
       0,
     )
     const isFull = journal.size >= JOURNAL.entriesMax || chars > JOURNAL.charsMax
@@ -662,17 +865,12 @@ class Planner {
       target,
       isPivot,
       compensation,
-      position: journal.next('position'),
+      position: journal.nextPosition,
       startedAtMs,
+      generation: 0,
+      step: NEW_TASK,
+      delivery: { state: 'pending' },
     }
-  }
-
-  #assertMayCommit(subject: string): void {
-    if (this.#circumstances.mayCommit) return
-    throw workflowValues.invalidValue(
-      `${subject} cannot be undone, but the parent may still be compensated. ` +
-        "Start this child with `compensate: false`, or after the parent's pivot",
-    )
   }
 
   /** Runs `work`, and adds the name of the step to its error. `plan` reports that error as a mistake. */
@@ -692,39 +890,52 @@ class Planner {
   /** True if a step has a compensation that still has to run (P3, P6). */
   #needsUndo(entry: Entry): boolean {
     const request = this.#replay.requests.get(entry.name)
-    if (request?.compensation === undefined || entry.compensatedAtMs !== undefined) return false
-    if (request.kind !== 'call') return mayNeedUndo(entry)
+    const { step, undo, children } = entry
+    if (request?.compensation === undefined) return false
+    if (undo !== undefined) return !hasEnded(undo)
+    if (children?.pivot !== undefined && !this.#isFailed) return false
+    if (request.kind !== 'call') return mayHaveEffect(entry)
     if (request.compensate?.input === undefined)
-      return mayNeedUndo(entry) || entry.wasRefused === true
+      return mayHaveEffect(entry) || step.effect === 'refused'
     // This compensation needs the call's output, so `#undo` repeats a call whose outcome is unknown. If an
     // operator has recorded that the call failed, repeating it would overrule that decision.
-    return mayNeedUndo(entry) && entry.assumed !== 'failed'
+    return mayHaveEffect(entry) && !(step.state === 'failed' && step.isAssumed)
   }
 
   /**
    * Plans a run that has failed. Once no attempt is in flight, it compensates the latest step that needs it
    * (P3). After the last one, it runs `onCompensated` and finishes.
    */
-  async #backward(): Promise<Next | undefined> {
+  async #backward(failure: StoredFailure): Promise<Next | undefined> {
     const { entries } = this.#journal
     this.#wakeAtMs = Infinity
     this.#hasDueWork = false
-    if (entries.some(({ isInFlight }) => isInFlight)) return undefined
+    if (entries.some(isInFlight)) return undefined
     const [last] = entries
       .filter((each) => this.#needsUndo(each))
       .toSorted((one, other) => other.position - one.position)
     if (last !== undefined) await this.#undo(last)
-    else if (!this.#startOnCompensated()) return { kind: 'finish', result: '' }
+    else if (!this.#startOnCompensated(failure)) {
+      this.#journal.end(failure)
+      return { kind: 'finish', result: '' }
+    }
     return this.#parkForOperator()
   }
 
-  /** Plans `onCompensated` as a transaction. Returns false if it has already run, or the workflow has none. */
-  #startOnCompensated(): boolean {
+  /**
+   * Plans `onCompensated` as a transaction. Returns false if it has already run, or the workflow has none. It stands
+   * for the whole run, so it does not run either if an earlier cycle has passed a pivot (P4).
+   */
+  #startOnCompensated(failure: StoredFailure): boolean {
     const { source } = this.#circumstances
     const { onCompensated, job } = source.workflow
     const known = this.#journal.get(ON_COMPENSATED)
-    const { failure } = this.#journal.header
-    if (onCompensated === undefined || failure === undefined || hasEnded(known)) return false
+    if (
+      onCompensated === undefined ||
+      this.#journal.header.hasEarlierPivot ||
+      hasEnded(known?.step)
+    )
+      return false
     const work = async (context: object): Promise<void> => {
       const own = {
         id: unqualifyId(source.runId),
@@ -750,35 +961,42 @@ class Planner {
   async #undo(before: Entry): Promise<void> {
     const request = this.#replay.requests.get(before.name)
     assert(request !== undefined, 'a release that fits has reached every entry')
-    const children = before.children && { ...before.children, seenWakes: undefined }
-    const entry = before.compensating
-      ? before
-      : this.#journal.set(before, { compensating: {}, setback: undefined, children })
+    if (isInFlight(before)) return
+    const entry = before.undo === undefined ? this.#beginUndo(before) : before
     if (!this.#mayAttempt(request, entry)) return
-    const hasOutput = entry.output !== undefined && entry.children === undefined
+    const hasOutput = savedOutputOf(entry) !== undefined && entry.children === undefined
     const output = hasOutput
       ? await this.#checked(request, () => this.#replay.outputOf(entry))
       : undefined
-    if (request.kind !== 'call' || request.compensate === undefined)
-      return this.#add({ request, entry, isCompensation: true, output })
+    if (request.kind !== 'call' || request.compensate === undefined) {
+      const sent = request.kind === 'step' ? this.#prepareStep(request, entry) : {}
+      if (sent !== undefined)
+        this.#add({ request, entry: withAttempts(entry, sent), isCompensation: true, output })
+      return
+    }
     const { call, input } = request.compensate
     // A compensation that the callee declares has no `input`. It finds the call by its idempotency key, so it
     // can be sent whatever became of the call. Any other compensation cannot stop a call that arrives late.
     // If the outcome is unknown, the call itself is therefore repeated first.
     if (input === undefined || !hasOutput) {
-      if (await this.#prepareCall(request, entry, request.operation, () => request.input))
+      if (
+        await this.#prepareCall(request, entry, entry.step, request.operation, () => request.input)
+      )
         this.#add({ request, entry, isCompensation: input === undefined })
       return
     }
     // The function was declared for this operation's output.
-    const sent = await this.#prepareCall(request, entry.compensating ?? {}, call, () =>
+    const sent = await this.#prepareCall(request, entry, taskOf(entry), call, () =>
       input({ output } as never),
     )
-    if (sent === undefined) return
-    this.#add({
-      request,
-      entry: { ...entry, compensating: { ...entry.compensating, ...sent } },
-      isCompensation: true,
-    })
+    if (sent !== undefined)
+      this.#add({ request, entry: withAttempts(entry, sent), isCompensation: true })
+  }
+
+  #beginUndo(entry: Entry): Entry {
+    const stopped = hasEnded(entry.step)
+      ? entry
+      : this.#journal.move(entry, { state: 'stopped', setback: undefined })
+    return this.#journal.set(stopped, { undo: NEW_TASK })
   }
 }

@@ -25,7 +25,8 @@ import { createLogger } from '../../telemetry/index.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, listOtherProgramsNames } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, Replay, type ReplaySource } from './replay.ts'
-import { selectArchive, toJournal } from './store.ts'
+import { selectArchive } from './store.ts'
+import { toJournal } from './stored-journal.ts'
 
 /** A run that a release cannot continue. */
 export interface UnfitRun {
@@ -171,11 +172,11 @@ export async function checkRuns(
         if (problem !== undefined && (result.unfitCount += 1) <= LISTED_MAX)
           result.unfit.push({ name, id: run.runId, problem, isParked: run.status === 'parked' })
         // If the run fails later, it compensates its completed children, so the code must fit those too.
-        for (const { children, target = '', compensatedAtMs } of journal.entries)
+        for (const { children, target = '', undo } of journal.entries)
           if (
             children?.mayUndo === true &&
-            compensatedAtMs === undefined &&
-            journal.header.pivot !== 'passed'
+            undo?.state !== 'succeeded' &&
+            journal.phase.state !== 'committed'
           )
             await check(
               target,
@@ -213,7 +214,9 @@ async function findProblem(
     journal,
   )
   replay.checkEventTypes(run.eventTypes)
-  for (const { name: step, output, isTransformed } of journal.entries) {
+  for (const { name: step, step: task } of journal.entries) {
+    if (task.state !== 'succeeded') continue
+    const { output, isTransformed } = task
     const request = replay.requests.get(step)
     const hasNoSchema =
       request?.kind === 'child' ? request.workflow : request && 'work' in request && !request.result
@@ -221,7 +224,7 @@ async function findProblem(
       unchecked.add(`${name}.${step.split(':', 1).join()}`)
   }
   // A run that has failed or completed can only be compensated. Only its stored steps must then fit the code.
-  return journal.header.failure === undefined && run.status !== 'completed'
+  return journal.failure === undefined && run.status !== 'completed'
     ? replay.problem
     : replay.misfit
 }

@@ -2,8 +2,8 @@
  * Runs a workflow's function against a journal. The function only asks for steps, and nothing here runs one or
  * does I/O. So the worker and the check of a deploy use the same code.
  *
- * Two kinds of problem stop a run. A mistake is a bug in the function, such as a thrown error or a step that is not
- * awaited. A misfit means that this release does not match what the run has stored, for example because a step was
+ * Two kinds of problem stop a run. A mistake is a bug in the function, such as a thrown error or a name that is used
+ * twice. A misfit means that this release does not match what the run has stored, for example because a step was
  * renamed. A run with a mistake can still be canceled and compensated, but a run with a misfit cannot.
  *
  * Invariants:
@@ -24,13 +24,14 @@ import {
   type Principal,
   Refused,
   type Service,
+  StepFailed,
   voidSchema,
   type Workflow,
 } from '../../model/index.ts'
 import { validate } from '../../model/serialization/index.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/index.ts'
 import { decodeValue } from '../jobs/index.ts'
-import { type Entry, type Journal, mayNeedUndo, ON_COMPENSATED } from './journal.ts'
+import { type Journal, ON_COMPENSATED } from './journal.ts'
 import {
   type CallRequest,
   type FunctionRequest,
@@ -39,6 +40,7 @@ import {
   RequestBuilder,
   type TimerRequest,
 } from './requests.ts'
+import { type Entry, mayHaveEffect, savedOutputOf } from './states.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
 /** What a function runs with, besides its journal. */
@@ -83,14 +85,13 @@ const watchRejections = rejectionWatcher(() => currentContext()?.workflowScope?.
 
 /** The promise of a step, which notices whether the function uses it. */
 class StepPromise {
-  readonly name: string
-  readonly kind: string
   isAwaited = false
   readonly outcome: PromiseWithResolvers<unknown> = Promise.withResolvers()
 
-  constructor(name: string, kind: string) {
-    this.name = name
-    this.kind = kind
+  /** The function may await the step later, so the rejection must not count as unhandled now. */
+  reject(error: Error): void {
+    this.outcome.promise.catch(() => {})
+    this.outcome.reject(error)
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- `await` bypasses the `then` of a real promise.
@@ -117,20 +118,23 @@ export class Replay {
   misfit: string | undefined
   /** What the function has thrown, if that is its mistake. */
   thrown: unknown
-  readonly #source: ReplaySource
-  readonly #scope: WorkflowScope = {
+  /** True if a step has failed while the function may have been waiting for another, or had ended. */
+  hasConcurrentFailure = false
+  readonly scope: WorkflowScope = {
     step: undefined,
     onUnhandled: (error) => this.#onUnhandled(error),
   }
-  readonly #open = new Map<string, { request: Request; promise: StepPromise }>()
+  readonly #source: ReplaySource
+  readonly #open = new Map<string, Request>()
+  readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
   /** What `since` has returned, by the name of its entry. */
   readonly #changes = new Map<string, boolean>()
   /** The step of each error that `deliver` has thrown into the function. */
   readonly #failedSteps = new Map<unknown, string>()
   readonly #hasPassedPivot: boolean
-  /** The promises that the function has received since it last waited. It must await each of them. */
-  #newPromises: StepPromise[] = []
+  /** What `w.again` has returned. The function must await it, so that it goes no further. */
+  #againPromise: StepPromise | undefined
   /** True from the start or a delivery until the function waits again. Only then may it ask for steps. */
   #isRunning = true
   /** True while the function may be at a line that an earlier execution has passed. */
@@ -141,7 +145,7 @@ export class Replay {
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
     this.#isPast = journal.size > 0
-    this.#hasPassedPivot = journal.header.pivot === 'passed'
+    this.#hasPassedPivot = journal.phase.state === 'committed'
   }
 
   /** Runs the function until it has received every outcome that it received before. It never rejects. */
@@ -153,17 +157,16 @@ export class Replay {
       return Object.assign(replay, { misfit: describeProblem(error) })
     }
     await replay.#runUntilBlocked()
-    const received = journal.entries.filter(({ order }) => order !== undefined)
-    for (const entry of received.toSorted((one, other) => (one.order ?? 0) - (other.order ?? 0))) {
+    for (const entry of journal.delivered) {
       if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
       await replay.deliver(entry)
     }
-    replay.#isPast = journal.entries.some(({ isDetached }) => isDetached)
+    replay.#isPast = journal.entries.some(({ delivery }) => delivery.state === 'detached')
     const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
     const [instead] = replay.#open.keys()
     if (missed !== undefined)
       replay.misfit ??=
-        replay.#scope.mistake ??
+        replay.scope.mistake ??
         `The run has the step '${missed.name}', but the function ` +
           `${instead === undefined ? 'ends' : `asks for '${instead}'`} before it. ${GUARD_IT}`
     return replay
@@ -171,17 +174,37 @@ export class Replay {
 
   /** Why the run cannot go forward. */
   get problem(): string | undefined {
-    return this.misfit ?? this.#scope.mistake
+    return this.misfit ?? this.scope.mistake
   }
 
   /** The requests whose outcomes the function has not received. */
   get open(): readonly Request[] {
-    return [...this.#open.values()].map(({ request }) => request)
+    return [...this.#open.values()]
+  }
+
+  /** The steps whose failures the function has received, in that order. */
+  get failedSteps(): readonly string[] {
+    return [...this.#failedSteps.values()]
+  }
+
+  /** True if the function has awaited a step, or has passed it on to something that does. */
+  isAwaited(name: string): boolean {
+    return this.#promises.get(name)?.isAwaited === true
+  }
+
+  /** Returns the failed steps that an error stands for: directly, as its `cause`, or among its `errors`. */
+  stepsBehind(error: unknown): readonly string[] {
+    const errors = new Set([error])
+    for (const each of errors) {
+      const { cause, errors: parts }: { cause?: unknown; errors?: unknown } = Object(each)
+      for (const part of [cause, parts].flat()) errors.add(part)
+    }
+    return [...this.#failedSteps].flatMap(([each, name]) => (errors.has(each) ? name : []))
   }
 
   /** The entries that the function should have asked for, but has not. */
   get unreached(): readonly Entry[] {
-    return [...this.#unreached.values()].filter(({ isDetached }) => isDetached !== true)
+    return [...this.#unreached.values()].filter(({ delivery }) => delivery.state !== 'detached')
   }
 
   /** The names of the entries that record where `since` has returned true. */
@@ -202,13 +225,14 @@ export class Replay {
   }
 
   reportMistake(mistake: string): void {
-    this.#scope.mistake ??= mistake
+    this.scope.mistake ??= mistake
   }
 
   /** Gives the function the outcome of an open step, and lets it run until it waits again (R1). */
   async deliver(entry: Entry): Promise<void> {
-    const { name, failure, target = name } = entry
-    const promise = this.#open.get(name)?.promise
+    const { name, step, target = name } = entry
+    const failure = step.state === 'failed' ? step.failure : undefined
+    const promise = this.#promises.get(name)
     let value: unknown
     try {
       if (failure === undefined) value = await this.outputOf(entry)
@@ -223,15 +247,32 @@ export class Replay {
       const error =
         failure.reason === 'refused'
           ? new Refused(target, failure.code ?? '', decodeResult(failure.data))
-          : new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: failure.message })
+          : new StepFailed(name, failure.code ?? 'HF_HANDLER_FAILED', failure.message)
       this.#failedSteps.set(error, name)
-      promise?.outcome.reject(error)
+      this.hasConcurrentFailure ||= this.#open.size > 0 || this.ending !== undefined
+      promise?.reject(error)
     }
     await this.#runUntilBlocked()
   }
 
+  /**
+   * Ends open steps with an error, or else with `undefined`, and returns the steps that the function asks for next.
+   * The replay then no longer matches its journal, so this is only for the experiments of `open-steps.ts`.
+   */
+  async pretend(names: readonly string[], error?: Error): Promise<readonly string[]> {
+    const known = this.requests.size
+    this.#isRunning = true
+    for (const promise of names.map((name) => this.#promises.get(name)))
+      if (error === undefined) promise?.outcome.resolve(undefined)
+      else promise?.reject(error)
+    await drainMicrotasks()
+    return [...this.requests.keys()].slice(known)
+  }
+
   /** Returns a new copy of a step's result. @throws if this release's schema does not accept it. */
-  async outputOf({ name, output, isTransformed, assumed }: Entry): Promise<unknown> {
+  async outputOf(entry: Entry): Promise<unknown> {
+    const { name, step } = entry
+    const output = savedOutputOf(entry)
     const request = this.requests.get(name)
     if (request?.kind === 'child' && request.workflow === undefined)
       return decodeValue(request.job, 'result', output || null)
@@ -239,7 +280,12 @@ export class Replay {
     if (request?.kind === 'wait' && value !== undefined)
       // The cast is safe because the planner stores the event as the output of its wait.
       return parseEvent(this.#source.workflow, value as StoredEvent)
-    if (request?.kind === 'call' && isTransformed !== true && assumed !== 'succeeded')
+    if (
+      request?.kind === 'call' &&
+      step.state === 'succeeded' &&
+      !step.isTransformed &&
+      !step.isAssumed
+    )
       return parseOutput(request, value)
     if (request === undefined || !('result' in request) || request.result === undefined)
       return value
@@ -256,14 +302,14 @@ export class Replay {
     const context = { trace: NO_TRACE, deadline: undefined, operation, principal }
     // The function was declared for these steps and this input.
     const run = async (): Promise<unknown> => workflow.run(this.#steps() as never, input as never)
-    runInContext({ ...context, workflowScope: this.#scope }, run).then(
+    runInContext({ ...context, workflowScope: this.scope }, run).then(
       (value) => (this.ending ??= { kind: 'returned', value }),
       (error: unknown) => this.#onThrown(error),
     )
   }
 
   #onThrown(error: unknown): void {
-    const step = this.#failedSteps.get(error)
+    const step = this.stepsBehind(error).at(-1)
     if (step !== undefined) this.ending ??= { kind: 'failed', step }
     if (this.ending !== undefined || this.problem !== undefined) return
     this.thrown = error
@@ -281,7 +327,7 @@ export class Replay {
    * error is one, even if the function has continued past the helper.
    */
   #onUnhandled(error: unknown): boolean {
-    if (this.#failedSteps.has(error) || this.ending?.kind === 'aborted') return false
+    if (this.stepsBehind(error).length > 0 || this.ending?.kind === 'aborted') return false
     if (this.problem !== undefined) return false
     this.reportMistake(`A helper that the function has not awaited threw ${describeError(error)}`)
     return true
@@ -292,21 +338,17 @@ export class Replay {
     watchRejections()
     await drainMicrotasks()
     this.#isRunning = false
-    const dropped = this.#newPromises.find(({ isAwaited }) => !isAwaited)
-    this.#newPromises = []
-    if (dropped !== undefined && this.ending?.kind !== 'aborted')
-      this.reportMistake(
-        `Step '${dropped.name}' is not awaited. Await it at once, or pass it to \`Promise.all\``,
-      )
+    if (this.#againPromise?.isAwaited === false && this.ending?.kind !== 'aborted')
+      this.reportMistake('`again` is not awaited. Write `return w.again(input)`')
     if (this.ending === undefined && this.#open.size === 0)
       this.reportMistake(
-        `The function awaits something that is not a step, ${describePosition(this.#scope)}. Move that into \`w.step\``,
+        `The function awaits something that is not a step, ${describePosition(this.scope)}. Move that into \`w.step\``,
       )
   }
 
   /** Notes a mistake in the function or in the step that is running, and throws. */
   #reject(mistake: string): never {
-    const scope = currentContext()?.workflowScope ?? this.#scope
+    const scope = currentContext()?.workflowScope ?? this.scope
     scope.mistake ??= toStoredText(mistake)
     throw workflowValues.invalidValue(mistake)
   }
@@ -340,11 +382,11 @@ export class Replay {
     const difference = entry && findDifference(entry, request, this.#hasPassedPivot)
     if (difference !== undefined) this.misfit ??= `${subject} ${difference}. ${GUARD_IT}`
     this.#unreached.delete(name)
-    const promise = new StepPromise(name, request.kind)
+    const promise = new StepPromise()
     this.requests.set(name, request)
-    this.#open.set(name, { request, promise })
-    this.#newPromises.push(promise)
-    this.#scope.lastStep = name
+    this.#open.set(name, request)
+    this.#promises.set(name, promise)
+    this.scope.lastStep = name
     return promise
   }
 
@@ -380,9 +422,7 @@ export class Replay {
   #again(input: unknown): StepPromise {
     this.#assertInFunction('`again`')
     this.ending ??= { kind: 'again', input }
-    const promise = new StepPromise('again', 'again')
-    this.#newPromises.push(promise)
-    return promise
+    return (this.#againPromise = new StepPromise())
   }
 
   /**
@@ -394,7 +434,7 @@ export class Replay {
     const scope = currentContext()?.workflowScope
     if (scope?.step !== undefined) scope.abortCode ??= code
     else if (this.problem === undefined) this.ending ??= { kind: 'aborted', code }
-    throw new HoldfastError('HF_WORKFLOW_STEP_FAILED', { detail: `the run was aborted: ${code}` })
+    throw new HoldfastError('HF_WORKFLOW_ABORTED', { detail: code })
   }
 
   /**
@@ -425,21 +465,6 @@ export function reportUnreplayable(source: string): void {
     `Move it into a step, as in \`await w.step('name', () => ${source})\``
 }
 
-/**
- * Parks the run if its function puts a sleep or a wait into a race. A race does not stop the step that loses,
- * which could later take an event or have an effect.
- */
-export function reportRace(values: readonly unknown[]): void {
-  const scope = currentContext()?.workflowScope
-  const timer = values.find(
-    (each) => each instanceof StepPromise && ['wait', 'sleep'].includes(each.kind),
-  )
-  if (scope === undefined || !(timer instanceof StepPromise)) return
-  scope.mistake ??=
-    `Step '${timer.name}' is in a race, whose loser would go on. ` +
-    'Use one `wait` with several types and a `timeout`, or the `timeout` and `retry` of the step or the child'
-}
-
 function describe({ kind, target }: Entry | Request): string {
   return `${kind} ${target ?? ''}`.trim()
 }
@@ -451,8 +476,8 @@ function describe({ kind, target }: Entry | Request): string {
 function findDifference(entry: Entry, request: Request, isCommitted: boolean): string | undefined {
   if (describe(entry) !== describe(request))
     return `was a \`${describe(entry)}\`, and is now a \`${describe(request)}\``
-  const isPossible = mayNeedUndo(entry) || entry.wasRefused === true
-  if (isCommitted || !isPossible || entry.compensatedAtMs !== undefined) return undefined
+  const isPossible = mayHaveEffect(entry) || entry.step.effect === 'refused'
+  if (isCommitted || !isPossible || entry.undo?.state === 'succeeded') return undefined
   if (entry.isPivot !== request.isPivot) return 'has changed whether it is the pivot'
   const isKept = entry.compensation === undefined || entry.compensation === request.compensation
   return isKept ? undefined : 'has lost or changed its `compensate`'

@@ -114,8 +114,7 @@ export class RunReporter {
   reportSaved(journal: Journal, { next, replay }: Plan): void {
     for (const notice of journal.notices) this.report(notice)
     if (next.kind === 'again') this.report({ change: 'repeated' })
-    if (next.kind === 'finish')
-      this.report({ change: journal.header.failure === undefined ? 'completed' : 'compensated' })
+    if (next.kind === 'finish') this.report(describeEnd(journal))
     // Report a parked run only when its reason changes, because workers try it again periodically.
     if (next.kind !== 'park' || next.reason === this.#options.claimed.error) return
     // Report a mistake in the function as an error too, which fails a test in the test kit. The test could
@@ -157,6 +156,14 @@ export class RunReporter {
     const { operation } = this.#context
     return step === undefined ? operation : `${operation}/${stepGroupOf(step)}`
   }
+}
+
+/** It agrees with `STATUS_SQL` in `client.ts`. */
+function describeEnd({ phase }: Journal): Notice {
+  if (phase.state !== 'ended') return { change: 'completed' }
+  const { reason, message } = phase.failure
+  const hasFailed = !phase.hasUndone && (reason === 'failed' || reason === 'refused')
+  return hasFailed ? { change: 'failed', detail: message } : { change: 'compensated' }
 }
 
 function describeCall(outcome: StepOutcome): string {

@@ -1,8 +1,9 @@
 /**
  * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
  */
-import { TRANSACTION_MS } from '../jobs/index.ts'
+import { AsyncResource } from 'node:async_hooks'
 import type { Delay, Duration } from '../../base/time/index.ts'
+import { captureTransaction } from '../../db/index.ts'
 import { copyForAttempt } from '../../execution/index.ts'
 import {
   assertKnownOptions,
@@ -17,6 +18,8 @@ import {
   type Service,
   type Workflow,
 } from '../../model/index.ts'
+import { currentContext, runInContext } from '../../telemetry/index.ts'
+import { TRANSACTION_MS } from '../jobs/index.ts'
 import { workflowValues } from './values.ts'
 
 type Work = (context: never) => unknown
@@ -29,6 +32,8 @@ interface Common {
   readonly isPivot?: boolean | undefined
   readonly compensation?: string | undefined
   readonly input?: unknown
+  /** The async context in which the function has asked for the step. */
+  readonly caller?: AsyncResource
 }
 
 /** A `step` or a `transaction`. */
@@ -38,6 +43,8 @@ export interface FunctionRequest extends Common {
   readonly compensate?: Work | undefined
   readonly timeoutMs: number
   readonly result?: Schema | undefined
+  /** For how long after its first start a `step` may be repeated. Missing if there is no limit. */
+  readonly keyRetentionMs?: number | undefined
 }
 
 /** A `call`. If `compensate` has no `input`, the compensation is the one that the callee declares. */
@@ -74,6 +81,7 @@ export interface Options {
   readonly pivot?: boolean
   readonly compensate?: Work | EdgeOperation | NonNullable<CallRequest['compensate']> | false
   readonly timeout?: Duration
+  readonly keyRetention?: Duration
   readonly result?: Schema
   readonly match?: Work
   readonly items?: ChildRequest['items']
@@ -82,7 +90,20 @@ export interface Options {
 
 const STEP_MS = 3_600_000
 
+const PIVOT_KEY_RETENTION = '24h'
+
 const { invalidValue } = workflowValues
+
+/**
+ * Calls the application's code for a step with the stores of every `AsyncLocalStorage` as they were when the function
+ * asked for the step. Holdfast's own stores remain those of the current attempt.
+ */
+export function runAsCaller<T>({ caller }: Request, work: () => T): T {
+  const context = currentContext()
+  if (caller === undefined || context === undefined) return work()
+  const inTransaction = captureTransaction()
+  return caller.runInAsyncScope(() => runInContext(context, () => inTransaction(work)))
+}
 
 /** Builds the requests of one workflow. Each method throws an error whose `detail` says how to fix the arguments. */
 export class RequestBuilder {
@@ -102,6 +123,7 @@ export class RequestBuilder {
       'compensate',
       'timeout',
       'result',
+      ...(kind === 'step' ? ['keyRetention'] : []),
     ])
     if (typeof work !== 'function')
       throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
@@ -112,7 +134,10 @@ export class RequestBuilder {
     if (kind === 'transaction' && timeoutMs > TRANSACTION_MS.max)
       throw invalidValue('the `timeout` of a transaction is at most 60 seconds')
     const compensation = compensate && 'function'
-    return { ...common, kind, work, compensate, compensation, timeoutMs, result }
+    const { keyRetention = common.isPivot ? PIVOT_KEY_RETENTION : undefined } = options
+    const keyRetentionMs =
+      keyRetention === undefined ? undefined : optionMs('options', 'keyRetention', keyRetention)
+    return { ...common, kind, work, compensate, compensation, timeoutMs, result, keyRetentionMs }
   }
 
   call(name: string, operation: EdgeOperation, input: unknown, options: Options): Request {
@@ -150,6 +175,7 @@ export class RequestBuilder {
   }
 
   child(name: string, child: object, input: unknown, options: Options): Request {
+    assertNoPivot(options)
     assertKnownOptions('options', options, ['compensate'])
     const items = [copyForAttempt(input)]
     return { ...this.fanOut(name, child, { ...options, items }), kind: 'child', input: items }
@@ -157,6 +183,7 @@ export class RequestBuilder {
 
   fanOut(name: string, child: object, options: Options): ChildRequest {
     const { items, maxFailures = 0, compensate } = options
+    assertNoPivot(options)
     const common = this.#common(name, options, ['items', 'maxFailures', 'compensate'])
     const workflow = this.#service.workflows.find((each) => each === child)
     const job = workflow?.job ?? this.#service.jobs.find((each) => each === child)
@@ -178,7 +205,8 @@ export class RequestBuilder {
     if (pivot === true && compensate)
       throw invalidValue('a pivot is never undone. Remove `compensate` or `pivot`')
     const policy = retry && resolveQueueRetry('options', retry)
-    return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined }
+    const caller = new AsyncResource('holdfast.step')
+    return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined, caller }
   }
 
   /** Checks that a step may call an operation, and returns the operation's name. */
@@ -192,6 +220,13 @@ export class RequestBuilder {
       )
     return `${target}.${operation.name}`
   }
+}
+
+function assertNoPivot({ pivot }: Options): void {
+  if (pivot !== undefined)
+    throw invalidValue(
+      'mark the step inside a child workflow as the `pivot`. It then protects its parents too',
+    )
 }
 
 function assertUndoes(

@@ -16,6 +16,7 @@ import { assert } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import {
+  classifyError,
   describeLostLease,
   Endings,
   InterruptedError,
@@ -39,9 +40,10 @@ import {
   commitFenced,
   deriveKey,
   recordingCalls,
+  TRANSACTION_MS,
   WriteRetrier,
 } from '../jobs/index.ts'
-import { isChildMistake, lookAtChildren } from './children.ts'
+import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
 import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
 import {
   type Action,
@@ -54,9 +56,13 @@ import { OutputWriter } from './output-writer.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
+import { runAsCaller } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
+import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
-import { readInbox, readJournal, type Save, toJournal, toSave, toStatements } from './store.ts'
+import { readInbox, readJournal, type Save, toSave, toStatements } from './store.ts'
+import { toJournal } from './stored-journal.ts'
+import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 
 /** A plan that is ready to be saved. */
@@ -75,6 +81,9 @@ const POLL_MS = 1_000
 
 /** The time limit of a transaction that starts or examines children. */
 const CHILDREN_MS = 30_000
+
+/** A run that waits for the outcome of a descendant's pivot looks again after this share of its age, within bounds. */
+const PIVOT_RECHECK = { ratio: 0.1, msMin: 1_000, msMax: 300_000 }
 
 const NO_REQUESTS: Inbox = { wakes: 0, cancelReason: null, events: [] }
 
@@ -105,6 +114,8 @@ export class WorkflowAttempt implements WorkAttempt {
   #journal = toJournal(null, null)
   #replay: Replay | undefined
   #inbox = NO_REQUESTS
+  #quietSteps: ReadonlySet<string> = new Set()
+  #proposeAtMs: number | undefined
   #commits: number
   #stop: 'handover' | 'lost' | undefined
   /** What `recordInterruptions` has changed, until that has been saved. */
@@ -191,15 +202,15 @@ export class WorkflowAttempt implements WorkAttempt {
       if (awaitCommits !== undefined && saved.actions.length > 0)
         await this.#retrier.persist(awaitCommits)
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
-      if (this.#journal.header.failure !== undefined)
-        for (const step of this.#inFlight.keys())
-          if (step.action.entry.kind === 'step' && !step.action.isCompensation)
-            step.runner.interrupt('compensating')
+      this.#interruptUnneeded()
       this.#hasActed = true
       this.#start.resolve()
       const transaction = saved.actions.find(isTransactional)
-      if (transaction === undefined) await this.#waitForChange(saved.next.wakeAtMs)
-      saved = (transaction && (await this.#transact(transaction))) ?? (await this.#save())
+      let committed: Prepared | undefined
+      if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
+      else if (transaction !== undefined) committed = await this.#transact(transaction)
+      else await this.#waitForChange(saved.next.wakeAtMs)
+      saved = committed ?? (await this.#save())
     }
     const status = saved.save.row.next_status
     if (status === 'completed') this.#runtime.onEnded(claimed.id)
@@ -207,6 +218,53 @@ export class WorkflowAttempt implements WorkAttempt {
       status,
       isFailure: this.#lastResult === 'failed',
       hasAdvanced: this.#lastResult === 'advanced',
+    }
+  }
+
+  /** Aborts the signals of the steps that have been dropped, or whose run is being compensated. */
+  #interruptUnneeded(): void {
+    for (const { action, runner } of this.#inFlight.keys()) {
+      const { name, kind, isPivot } = action.entry
+      const isUnneeded =
+        this.#journal.failure !== undefined || this.#journal.get(name)?.delivery.state === 'dropped'
+      if (isUnneeded && kind === 'step' && !isPivot && !action.isCompensation)
+        runner.interrupt('compensating')
+    }
+  }
+
+  /**
+   * Fails the run in a transaction that also cancels its descendants, unless one of them has a pivot (T1 in
+   * `tree.ts`). Returns the next plan if the transaction has committed.
+   */
+  async #decide(failure: StoredFailure): Promise<Prepared | undefined> {
+    const { serviceContext, claimed } = this.#options
+    const work = async (tx: Transaction): Promise<Prepared> => {
+      const pivot = await stopDescendants({ tx, runtime: this.#runtime }, stepKeysOf(this.#journal))
+      const { latestMs } = this.#now()
+      const { ratio, msMin, msMax } = PIVOT_RECHECK
+      this.#proposeAtMs =
+        latestMs + Math.min(Math.max(msMin, (latestMs - claimed.enqueuedAtMs) * ratio), msMax)
+      return this.#prepare((journal) => {
+        if (pivot === undefined) journal.fail(failure)
+        if (pivot === 'passed') journal.enter({ state: 'committed' })
+      })
+    }
+    try {
+      const prepared = await commitFenced(serviceContext, {
+        lease: { ...this.lease, commits: this.#commits },
+        timeoutMs: TRANSACTION_MS.max,
+        subject: 'the cancellation of its children',
+        advice: 'Cancel them with `holdfast workflows cancel --all`',
+        work,
+        save: ({ save }) => toStatements(save),
+      })
+      return this.#accept(prepared, 1)
+    } catch (error) {
+      if (isFenced(error) && (await this.#refresh())) return undefined
+      // The next save finds out whether the transaction has committed (U2). If not, the failure is proposed again.
+      if (classifyError(error, 'write') !== 'waiting') throw error
+      this.#proposeAtMs = this.#now().latestMs + PIVOT_RECHECK.msMin
+      return undefined
     }
   }
 
@@ -255,8 +313,11 @@ export class WorkflowAttempt implements WorkAttempt {
     return (1 + this.#options.serviceContext.world.random.float()) / 2
   }
 
-  /** Records the ended actions in a copy of the journal, and plans the next round. */
-  async #prepare(transaction?: EndedAction): Promise<Prepared> {
+  /**
+   * Records the ended actions in a copy of the journal, and plans the next round. Inside a transaction,
+   * `recordTransaction` adds what that transaction has done.
+   */
+  async #prepare(recordTransaction?: (journal: Journal) => void): Promise<Prepared> {
     const { serviceContext, claimed, job } = this.#options
     const { workflow } = this.#source
     const replay = this.#replay ?? (await Replay.of(this.#source, this.#journal))
@@ -264,7 +325,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const journal = this.#journal.copy()
     const recorded = this.#ended.length
     for (const each of this.#ended) recordOutcome(journal, each)
-    if (transaction !== undefined) recordOutcome(journal, transaction)
+    recordTransaction?.(journal)
     const isTurnOver =
       this.#hasActed && this.#inFlight.size === 0 && this.#nowMs - this.#receivedMs >= TURN_MS
     const isStopping = this.#stop !== undefined || serviceContext.shutdown?.deadline !== undefined
@@ -275,8 +336,10 @@ export class WorkflowAttempt implements WorkAttempt {
       startedAtMs: claimed.enqueuedAtMs,
       now,
       mayStart: !isTurnOver && !isStopping,
-      isInTransaction: transaction !== undefined,
-      mayCommit: claimed.parent?.mayUndo !== true,
+      isInTransaction: recordTransaction !== undefined,
+      mayBeUndone: claimed.parent?.mayUndo === true,
+      quietSteps: this.#quietSteps,
+      proposeAtMs: this.#proposeAtMs,
     })
     const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
     const { due } = park(
@@ -354,8 +417,11 @@ export class WorkflowAttempt implements WorkAttempt {
       readInbox(database, this.lease, this.#commits, known),
     )
     if (found === undefined) throw new LeaseLost()
+    if (found === known) return false
+    this.#quietSteps = await this.#retrier.persist(() => findQuietSteps(database, this.#journal))
     this.#inbox = found
-    return found !== known
+    this.#proposeAtMs = undefined
+    return true
   }
 
   /** Waits until an action ends or a timer is due, or else looks for events and a cancellation. */
@@ -432,7 +498,8 @@ export class WorkflowAttempt implements WorkAttempt {
         if (scope.abortCode !== undefined) await tx.sendDeferred()
       }
       if (outcomeOfScope(scope) !== undefined) throw new Rollback()
-      const next = await this.#prepare(this.#toEnded(action, outcome, this.#nowMs))
+      const ended = this.#toEnded(action, outcome, this.#nowMs)
+      const next = await this.#prepare((journal) => recordOutcome(journal, ended))
       if (next.isOverdue) throw new Rollback()
       return next
     }
@@ -459,7 +526,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const { serviceContext, claimed } = this.#options
     if ('items' in request) {
       const { name, tenant, id } = claimed
-      const { cycle, pivot } = this.#journal.header
+      const { cycle } = this.#journal.header
       const key = this.#environment.keyOf(request.name)
       return lookAtChildren({
         ...action,
@@ -469,7 +536,7 @@ export class WorkflowAttempt implements WorkAttempt {
         tx,
         executor: context.tx,
         parent: { name, tenant, id, runId: this.#source.runId, cycle, key },
-        hasPassedPivot: pivot === 'passed',
+        hasPassedPivot: this.#journal.phase.state === 'committed',
         wakes: this.#inbox.wakes,
         onInvalid: (error) => tx.afterCommit(() => this.#reporter.reportError(request.name, error)),
       })
@@ -479,7 +546,9 @@ export class WorkflowAttempt implements WorkAttempt {
     // The functions were declared for this workflow's contract and database.
     const own = { ...context, ...endings.context, ...(isCompensation && { output }) } as never
     const returned = endings.accept(
-      await (isCompensation ? request.compensate?.(own) : request.work(own)),
+      await runAsCaller(request, () =>
+        isCompensation ? request.compensate?.(own) : request.work(own),
+      ),
     )
     const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()

@@ -3,7 +3,7 @@
  */
 import { isHeldSql } from '../../db/index.ts'
 import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
-import { cancelSql } from './client.ts'
+import { cancelSql, STEP_KEYS_SQL } from './tree.ts'
 
 /** Cancels the run of the workflow `$1` with the ID `$2` for the reason `$3`, unless it has passed its pivot. */
 export const SIMULATED_CANCEL_SQL: string = `
@@ -14,4 +14,5 @@ export const SIMULATED_CANCEL_SQL: string = `
     and expires_at is null
     and checkpoint->>'pivot' is distinct from 'passed'
     and ${isHeldSql()}
-  returning checkpoint->>'pivot' as pivot`
+  -- A descendant may reach a pivot before the worker stops it.
+  returning case when exists (${STEP_KEYS_SQL}) then 'sent' else checkpoint->>'pivot' end as pivot`

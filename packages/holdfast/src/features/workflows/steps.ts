@@ -6,7 +6,6 @@
  *   A2. A key depends on no position and on no ID that a restore can change.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { attemptOf } from './journal.ts'
 import { classifyError, Endings, FunctionRunner, unwrapError } from '../../execution/work/index.ts'
 import { type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
@@ -23,7 +22,8 @@ import type { WorkflowScope } from '../../telemetry/index.ts'
 import { deriveKey } from '../jobs/index.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
-import type { CallRequest, FunctionRequest } from './requests.ts'
+import { type CallRequest, type FunctionRequest, runAsCaller } from './requests.ts'
+import { attemptOf } from './states.ts'
 import { decodeResult, describeProblem, encodeResult } from './values.ts'
 
 /** What the steps of one attempt of a run share. */
@@ -74,10 +74,10 @@ export class StepAttempt {
     const { operation } = reference
     // A declared compensation repeats the input and the key of the call that it undoes.
     const isSeparate = isCompensation && request.compensate?.input !== undefined
-    const text = isSeparate ? entry.compensating?.input : entry.input
+    const text = isSeparate ? entry.undo?.input : entry.step.input
     const json = (): unknown => (text ? JSON.parse(text) : undefined)
     const isCommand = operation.kind === 'command'
-    const key = deriveKey(keyOf(entry.name), isSeparate, entry.generation ?? 0)
+    const key = deriveKey(keyOf(entry.name), isSeparate, entry.generation)
     const takesKey = isCommand && operation.idempotencyKey === 'from-caller'
     // The callee compares the JSON with that of the first attempt, which may predate this schema.
     const options = withInternalOptions(
@@ -113,7 +113,8 @@ export class StepAttempt {
   async #step(request: FunctionRequest, scope: WorkflowScope): Promise<StepOutcome> {
     const { entry, isCompensation, output } = this.action
     const { serviceContext, calls, workflowName, keyOf } = this.#environment
-    const stepKey = keyOf(entry.name)
+    const stepKey =
+      entry.generation === 0 ? keyOf(entry.name) : deriveKey(keyOf(entry.name), entry.generation)
     const idempotencyKey = isCompensation ? deriveKey(stepKey, 'compensate') : stepKey
     const stream = this.#environment.output.open(entry.name)
     const endings = new Endings()
@@ -132,7 +133,8 @@ export class StepAttempt {
     let value: unknown
     try {
       // The function was declared for this workflow's contract and database.
-      value = endings.accept(await this.runner.run(() => work(context as never), request.timeoutMs))
+      const run = (): unknown => runAsCaller(request, () => work(context as never))
+      value = endings.accept(await this.runner.run(run, request.timeoutMs))
       await devHooks.afterStep?.()
     } finally {
       await stream.close()

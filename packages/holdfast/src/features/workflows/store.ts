@@ -23,8 +23,9 @@ import {
 import type { Lease } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
 import { updateHeldSql } from '../jobs/index.ts'
-import { type Checkpoint, type Entry, Journal } from './journal.ts'
+import type { Journal } from './journal.ts'
 import type { Inbox, Next } from './planner.ts'
+import { toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
@@ -140,27 +141,21 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const statements: Statement[] = []
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
   const { header, takenEvents, restartedSteps, recentEntries } = journal
-  const write = (entries: readonly Entry[], digest?: string): string =>
-    JSON.stringify({ entries, digest, hasArchive: journal.hasArchive || undefined, ...header })
-  let checkpoint = write(recentEntries)
+  let checkpoint = writeCheckpoint(journal)
   for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
     checkpoint = JSON.stringify({
       cycle: header.cycle + 1,
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
+      hasEarlierPivot: journal.phase.state === 'committed' || header.hasEarlierPivot,
     })
     add(BEGIN_CYCLE, id)
   } else if (checkpoint.length > CHECKPOINT_CHARS_MAX && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
-    add(
-      ARCHIVE,
-      id,
-      names,
-      recentEntries.map((each) => JSON.stringify(each)),
-    )
+    add(ARCHIVE, id, names, recentEntries.map(writeEntry))
     journal.archive()
-    checkpoint = write([], hash('sha256', checkpoint, 'base64url'))
+    checkpoint = writeCheckpoint(journal, hash('sha256', checkpoint, 'base64url'))
   }
   if (takenEvents.length > 0)
     add(
@@ -193,14 +188,15 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   const hasEnded = next.kind === 'finish' || next.kind === 'again'
   const [failing] = hasEnded
     ? []
-    : journal.failingEntries.toSorted((one, other) => one.setback.sinceMs - other.setback.sinceMs)
+    : journal.failing.toSorted((one, other) => one.setback.sinceMs - other.setback.sinceMs)
   const columns = {
     wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : undefined,
     priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
     has_advanced: journal.notices.some(({ change }) =>
       ['step-completed', 'step-compensated'].includes(change),
     ),
-    error: failing === undefined ? undefined : `Step '${failing.name}': ${failing.setback.error}`,
+    error:
+      failing === undefined ? undefined : `Step '${failing.entry.name}': ${failing.setback.error}`,
     failures: failing?.setback.failures ?? 0,
     since_ms: failing?.setback.sinceMs,
     result: undefined,
@@ -208,7 +204,7 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
     version: next.kind === 'again' ? job.version : undefined,
   }
   if (next.kind === 'finish') {
-    const error = journal.header.failure?.message
+    const error = journal.failure?.message
     return {
       ...columns,
       next_status: 'completed',
@@ -442,12 +438,6 @@ export async function readInbox(
 /** Returns the SQL for the archived entries of the run with an ID, as JSON text. */
 export const selectArchive = (id: string): string =>
   `(select json_agg(entry)::text from hf.workflow_step where run = ${id})`
-
-/** Parses a checkpoint and the result of `selectArchive`. */
-export function toJournal(checkpoint: string | null, archive: string | null): Journal {
-  const parsed: Checkpoint = JSON.parse(checkpoint ?? '{"cycle":0}')
-  return Journal.of(parsed, JSON.parse(archive ?? '[]'))
-}
 
 /** Returns the journal of a claimed run. @throws HF_DB_* */
 export async function readJournal(

@@ -48,7 +48,23 @@ create table hf.workflow_release (
 comment on table hf.workflow_release is 'The latest releases that have started. They can always start again';
 `
 
+const RETAINED_CHILDREN = `
+-- True while a parent can still read, compensate or repair its children.
+-- A parent that has ended with an error can be repaired for as long as it is retained.
+create or replace function hf.is_job_needed(given jsonb) returns boolean
+language plpgsql stable strict set enable_seqscan = off as $$
+begin
+  return exists (
+    select
+    from hf.job
+    where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
+      and checkpoint->>'cycle' = given->>'cycle'
+      and (expires_at is null or error is not null and expires_at > now() or hf.is_job_needed(parent)));
+end $$;
+`
+
 /** See `Feature.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
+  { number: 2, name: 'retained_children', sql: RETAINED_CHILDREN },
 ]

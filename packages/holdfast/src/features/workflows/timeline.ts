@@ -2,7 +2,15 @@
  * Turns a journal into the timeline that the command line and the console show.
  */
 import type { WorkflowDetails } from './admin.ts'
-import { type Entry, ON_COMPENSATED, type Setback } from './journal.ts'
+import { ON_COMPENSATED } from './journal.ts'
+import {
+  type Entry,
+  hasEnded,
+  needsOutcome,
+  savedOutputOf,
+  type Setback,
+  taskOf,
+} from './states.ts'
 
 /** A step or its compensation. Times are milliseconds since the Unix epoch. */
 export interface TimelineStep {
@@ -34,61 +42,60 @@ export interface TimelineStep {
 export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
   const entries = run.entries.filter(({ kind }) => kind !== 'since')
   const steps = entries.filter(({ name }) => name !== ON_COMPENSATED)
-  const undone = steps.filter(
-    ({ compensating, compensatedAtMs }) => (compensating ?? compensatedAtMs) !== undefined,
-  )
+  const undone = steps.filter(({ undo }) => undo !== undefined).toReversed()
+  const last = entries.filter(({ name }) => name === ON_COMPENSATED)
   return [
-    ...steps.map((each) => toStep(each, run.status === 'running')),
-    ...undone.toReversed().map((each) => toCompensation(each, run, each.compensatedAtMs)),
-    ...entries
-      .filter(({ name }) => name === ON_COMPENSATED)
-      .map((each) => toCompensation(each, run, each.endedAtMs)),
+    ...steps.map((each) => toStep(each, run.status === 'running' && needsOutcome(each))),
+    ...[...undone, ...last].map((each) => toCompensation(each, run)),
   ]
 }
 
-function toStep(entry: Entry, isRunning: boolean): TimelineStep {
-  const { name, kind, target = kind, isPivot = false, startedAtMs, endedAtMs } = entry
-  const status = statusOf(entry, isRunning)
-  // A step is open until the function receives its outcome. That includes a step that has failed after the
-  // pivot, and waits for an operator.
-  const isOpen = isRunning && entry.order === undefined && entry.compensating === undefined
-  const setback = isOpen ? entry.setback : undefined
-  const dueAtMs = status === 'running' ? entry.dueAtMs : undefined
-  const note = setback === undefined ? noteOf(entry) : undefined
-  const times = { startedAtMs, endedAtMs, dueAtMs }
-  return { name, isCompensation: false, isPivot, action: target, status, ...times, setback, note }
+function toStep(entry: Entry, isOpen: boolean): TimelineStep {
+  const { name, kind, target = kind, isPivot = false, startedAtMs, step } = entry
+  const setback = isOpen ? step.setback : undefined
+  return {
+    name,
+    isCompensation: false,
+    isPivot,
+    action: target,
+    status: isOpen ? 'running' : statusOf(entry),
+    startedAtMs,
+    endedAtMs: hasEnded(step) ? step.endedAtMs : undefined,
+    dueAtMs: isOpen && step.state === 'sleeping' ? step.dueAtMs : undefined,
+    setback,
+    note: setback === undefined ? noteOf(entry) : undefined,
+  }
 }
 
-function statusOf(entry: Entry, isRunning: boolean): TimelineStep['status'] {
-  const { kind, output, failure, assumed, mayHaveEffect = entry.isInFlight } = entry
-  if (output !== undefined) return 'done'
-  if (failure !== undefined)
-    return kind === 'call' && mayHaveEffect === true && assumed !== 'failed' ? 'unknown' : 'failed'
-  if (isRunning) return 'running'
-  return mayHaveEffect === true ? 'unknown' : 'interrupted'
+function statusOf(entry: Entry): TimelineStep['status'] {
+  const { kind, step } = entry
+  const isUnknown = step.effect === 'possible' || step.state === 'running'
+  if (savedOutputOf(entry) !== undefined) return 'done'
+  if (step.state === 'failed')
+    return kind === 'call' && isUnknown && !step.isAssumed ? 'unknown' : 'failed'
+  return isUnknown ? 'unknown' : 'interrupted'
 }
 
-function noteOf({ assumed, failure, children, setback, compensating }: Entry): string | undefined {
-  if (assumed === 'succeeded') return 'An operator recorded that it succeeded'
-  const lastError = compensating === undefined ? setback?.error : undefined
-  return failure?.message ?? lastError ?? (children && `Children started: ${children.started}`)
+function noteOf({ step, children, delivery }: Entry): string | undefined {
+  if (step.state === 'succeeded' && step.isAssumed) return 'An operator recorded that it succeeded'
+  if (step.state === 'failed') return step.failure.message
+  if (delivery.state === 'dropped') return 'The function has ended without it'
+  return step.setback?.error ?? (children && `Children started: ${children.started}`)
 }
 
-function toCompensation(
-  { name, kind, target = kind, compensation = 'function', assumed, setback }: Entry,
-  { status }: WorkflowDetails,
-  endedAtMs: number | undefined,
-): TimelineStep {
+function toCompensation(entry: Entry, { status }: WorkflowDetails): TimelineStep {
+  const { name, kind, target = kind, compensation = 'function' } = entry
+  const task = taskOf(entry)
   const unfinished = status === 'abandoned' ? 'unknown' : 'compensating'
   return {
     name,
     isCompensation: true,
     isPivot: false,
     action: compensation === 'function' ? target : compensation,
-    status: endedAtMs === undefined ? unfinished : 'compensated',
+    status: hasEnded(task) ? 'compensated' : unfinished,
     startedAtMs: undefined,
-    endedAtMs,
-    setback: status === 'abandoned' ? undefined : setback,
-    note: assumed === 'compensated' ? 'An operator recorded that it was undone' : undefined,
+    endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
+    setback: status === 'abandoned' ? undefined : task.setback,
+    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : undefined,
   }
 }

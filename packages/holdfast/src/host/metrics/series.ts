@@ -85,6 +85,7 @@ const WORKFLOW_CHANGES = [
   'compensating',
   'stuck',
   'completed',
+  'failed',
   'compensated',
 ]
 

@@ -23,14 +23,19 @@ export const WORKFLOW_STATUSES = [
   'running',
   'compensating',
   'completed',
+  'failed',
   'compensated',
   'abandoned',
 ] as const
 
-/** The last three are final, except that a parent can undo its completed child. Only an operator abandons a run. */
+/**
+ * The last four mean that the run has ended. It is `failed` if a step has failed and nothing had to be undone. An
+ * operator can bring back a `failed` or `compensated` run, and a parent can undo its completed child. Only an operator
+ * abandons a run.
+ */
 export type WorkflowStatus = (typeof WORKFLOW_STATUSES)[number]
 
-/** Why a run is compensated. */
+/** Why a run has failed or is compensated. */
 export interface WorkflowFailure {
   /**
    * - `refused`: a call returned a business error that the function did not catch.
@@ -42,7 +47,7 @@ export interface WorkflowFailure {
   readonly reason: 'refused' | 'failed' | 'aborted' | 'timeout' | 'canceled'
   /** The name of the step, if one was the cause. */
   readonly step?: string | undefined
-  /** The code of the business error, or the code that was passed to `abort`. */
+  /** The code of the business error, the argument of `abort` or `fail`, or the `code` of the step's error. */
   readonly code?: string | undefined
   /** The data of the business error. */
   readonly data?: unknown
@@ -60,7 +65,7 @@ export interface WorkflowSnapshot<Result> {
   readonly steps: readonly string[]
   /** What the function has returned, if the status is `completed`. */
   readonly result: Result | undefined
-  /** Set if the status is `compensating` or `compensated`. */
+  /** Set if the status is `compensating`, `compensated` or `failed`. */
   readonly failure: WorkflowFailure | undefined
   /** Set if the run needs a fix or an operator, or has been retrying for 10 minutes. */
   readonly stuckReason: string | undefined
@@ -76,10 +81,11 @@ export interface StartedWorkflow {
 /**
  * The result of canceling a run.
  *
- * - `canceled`: the run is or will be compensated.
- * - `pending`: its pivot is in progress. It is compensated only if the pivot fails.
- * - `too-late`: it has passed its pivot, has completed or was abandoned. If it later calls `again`,
- *   the next cycle is canceled before its first step.
+ * - `canceled`: the run and its descendants are or will be compensated, and none of them starts a pivot.
+ * - `pending`: a pivot of the run or of a descendant is in progress, or over 1,000 descendants have yet to be
+ *   stopped. The run is compensated only if no pivot succeeds.
+ * - `too-late`: it or a descendant has passed a pivot, or it has completed or was abandoned. If it later calls
+ *   `again`, the next cycle is canceled before its first step.
  * - `not-found`: no run has this ID.
  */
 export type CancelWorkflowResult = 'canceled' | 'pending' | 'too-late' | 'not-found'

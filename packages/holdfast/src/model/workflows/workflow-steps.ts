@@ -51,8 +51,9 @@ export interface RetryOption {
 /** Marks a step that cannot be undone. */
 export interface PivotOption {
   /**
-   * Commits the run. The step starts once no other is in progress, and is repeated until its outcome is known,
-   * even after a cancellation or the timeout. Once it has succeeded, the run is never compensated.
+   * Once the step has succeeded, neither the run nor its ancestors are ever compensated. It is repeated until its
+   * outcome is known, even after a cancellation or the timeout, and waits for an operator if its retries run out.
+   * Return `fail` if it has had no effect. A run can have several, and its first starts once no other step is left.
    */
   readonly pivot: true
   readonly compensate?: PivotIsNeverCompensated
@@ -72,6 +73,17 @@ export type StepOptions<Context, Result> = RetryOption & {
         readonly compensate?: (context: Context) => unknown
       }
   )
+
+/** The option of a `step` that passes its idempotency key to another system. */
+export interface KeyRetentionOption {
+  /**
+   * How long that system keeps a key. The step or its compensation is repeated only within this time after its first
+   * start, and then waits for an operator.
+   *
+   * @defaultValue '24h' for a pivot, and otherwise no limit
+   */
+  readonly keyRetention?: Duration
+}
 
 /** A command needs `compensate`, or `pivot: true` if it cannot be undone. */
 export interface CommandNeedsCompensateOrPivot<Op, Undo> {
@@ -107,8 +119,8 @@ type Child<Input, Result> = WorkflowReference<Input, Result> | JobReference<Inpu
 /** The option of `child` and `fanOut`. */
 export interface ChildOptions {
   /**
-   * Keeps the child workflows that have completed if this run is compensated. A child with a pivot or with
-   * `again` needs it. Unfinished children are canceled in any case, and a completed job is never undone.
+   * Keeps the child workflows that have completed if this run is compensated. Unfinished children are canceled
+   * in any case, and a completed job is never undone.
    *
    * @defaultValue completed workflows are compensated too
    */
@@ -136,10 +148,13 @@ export type ReceivedWorkflowEvent<Events, Type extends keyof Events> = {
 
 /**
  * The steps of one run. A step's name identifies it in the journal, so each has its own, such as `charge:${n}` in a
- * loop. Await each step at once, or pass it to `Promise.all`. A result can have 1 MiB, and a cycle 1,000 steps and 4 MiB.
+ * loop. A result can have 1 MiB, and a cycle 1,000 steps and 4 MiB.
  *
- * A step that has used up its retries throws HF_WORKFLOW_STEP_FAILED, and a refused call throws `Refused`. If the function
+ * A step that has used up its retries throws `StepFailed`, and a refused call throws `Refused`. If the function
  * catches the error, that step is compensated before the next one starts. Otherwise the whole run is.
+ *
+ * When the function has ended, the run finishes the steps that are still open. The exception is a step that has lost a
+ * `Promise.race` or `Promise.any`, or whose `Promise.all` has failed. It is stopped and compensated.
  */
 export interface WorkflowSteps<
   C extends Contract = Contract,
@@ -161,13 +176,14 @@ export interface WorkflowSteps<
     work: (
       context: StepContext<C, Tx, Chunk>,
     ) => T | AttemptEnding | PromiseLike<T | AttemptEnding>,
-    options?: StepOptions<
-      StepContext<C, Tx, Chunk> & {
-        readonly output: Stored<NoInfer<T>> | undefined
-        readonly stepKey: string
-      },
-      Stored<NoInfer<T>>
-    >,
+    options?: KeyRetentionOption &
+      StepOptions<
+        StepContext<C, Tx, Chunk> & {
+          readonly output: Stored<NoInfer<T>> | undefined
+          readonly stepKey: string
+        },
+        Stored<NoInfer<T>>
+      >,
   ): Promise<Stored<T>>
   /** Runs one transaction on the service's database, which commits exactly once. If it throws, it is retried. */
   transaction<T>(

@@ -111,7 +111,12 @@ export interface WorkflowOptions<
     w: WorkflowSteps<C, Tx, InputOf<I>, ReceivedPayloads<Events>, InputOf<O>>,
     input: StoredOutput<I>,
   ) => Promise<R>
-  /** Runs in one transaction after the last compensation, for example to reject the order. @defaultValue none */
+  /**
+   * Runs in one transaction after the last compensation, for example to reject the order. It never runs once the run
+   * has passed a pivot, even in an earlier cycle.
+   *
+   * @defaultValue none
+   */
   readonly onCompensated?: (
     context: TransactionContext<C, Tx> & {
       readonly id: string

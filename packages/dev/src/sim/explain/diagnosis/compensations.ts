@@ -52,7 +52,9 @@ export function findPartialCompensation(evidence: Evidence): Finding | undefined
 function listCompensated(history: History, evidence: Evidence): readonly CompensatedWorkflow[] {
   const { telemetry } = history
   // The final checks can run before the response to a run's last commit has arrived.
-  const ended = evidence.isComplete ? /^compensat(?:ed|ing)$/ : /^compensated$/
+  const ended = evidence.isComplete
+    ? /^(?:compensating|compensated|failed)$/
+    : /^(?:compensated|failed)$/
   const ends = telemetry.filter(({ change = '' }) => evidence.isCheckKnown && ended.test(change))
   return ends.map(({ workflow, id, traceId }) => {
     const own = telemetry.filter((each) => each.workflow === workflow && each.id === id)

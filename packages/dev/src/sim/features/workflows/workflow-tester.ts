@@ -226,10 +226,12 @@ export class WorkflowTester implements SimulatedFeature {
     if (change === 'step-failed' || change === 'step-delayed') run.onAttemptFailed(name)
     if (change === 'compensating' && detail === CANCEL_REASON && run.cancellation !== undefined)
       coverage.record(run.cancellation.step, 'cancel')
-    if (change === 'compensating' || change === 'compensated') run.check(history.onCompensating())
+    if (['compensating', 'compensated', 'failed'].includes(change))
+      run.check(history.onCompensating())
     if (change === 'completed' && run.isCanceled) run.check(IGNORED_CANCELLATION)
     // A parent can compensate a child that has completed.
-    if (/^comp(?:leted|ensated|ensating)$/.test(change)) run.isFinished = change !== 'compensating'
+    if (['completed', 'compensating', 'compensated', 'failed'].includes(change))
+      run.isFinished = change !== 'compensating'
     if ((change === 'completed' || change === 'repeated') && run.justCompleted !== undefined)
       coverage.noteLast(run.justCompleted)
     run.justCompleted = undefined

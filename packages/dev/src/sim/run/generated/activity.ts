@@ -77,7 +77,8 @@ export class Activity {
       all.length > 0 &&
       all.every(
         (own) =>
-          own.some(({ change }) => change === 'started') && own.at(-1)?.change === 'compensated',
+          own.some(({ change }) => change === 'started') &&
+          ['compensated', 'failed'].includes(own.at(-1)?.change ?? ''),
       )
     )
   }

@@ -1,0 +1,278 @@
+/**
+ * Converts the states of `states.ts` to and from the JSON in the database.
+ *
+ * Workers of version 0.2 read and write the same rows during a rolling upgrade and after a rollback. The JSON therefore
+ * keeps their layout, in which a state follows from the fields that are present. A stored tag would not help, because
+ * those workers would change the fields and keep the tag. Only this file and SQL statements know the layout.
+ */
+import type { AttemptRecord } from '../../execution/work/index.ts'
+import { type Header, Journal } from './journal.ts'
+import {
+  type Attempts,
+  type Children,
+  type Delivery,
+  type Entry,
+  hasEnded,
+  type Phase,
+  type PivotState,
+  savedOutputOf,
+  type Setback,
+  type StepIdentity,
+  type StoredFailure,
+  type Task,
+  taskOf,
+  type TaskState,
+} from './states.ts'
+
+/** Each field is left out of the JSON if it is `undefined`. */
+type Fields<T> = { readonly [K in keyof T]?: T[K] | undefined }
+
+type StoredAttempts = Pick<Attempts, 'input' | 'sentAtMs' | 'keyExpiresAtMs'> &
+  Fields<{ mayHaveEffect: boolean; wasRefused: boolean }>
+
+type StoredEntry = StepIdentity &
+  Pick<Entry, 'position' | 'startedAtMs'> &
+  StoredAttempts &
+  Fields<{
+    generation: number
+    assumed: 'succeeded' | 'failed' | 'compensated'
+    // The step.
+    history: readonly AttemptRecord[]
+    dueAtMs: number
+    output: string
+    isTransformed: boolean
+    failure: StoredFailure
+    endedAtMs: number
+    // The compensation.
+    compensating: StoredAttempts
+    compensationHistory: readonly AttemptRecord[]
+    compensatedAtMs: number
+    // Whichever of the two is in progress.
+    isInFlight: boolean
+    startsOnlyOnce: boolean
+    setback: Setback
+    children: Children & Fields<{ seenWakes: number }>
+    // The delivery.
+    order: number
+    isDetached: boolean
+    formerOrder: number
+    isDropped: boolean
+  }>
+
+type StoredPhase = Fields<{ pivot: PivotState; failure: StoredFailure; hasUndone: boolean }>
+
+/** The `checkpoint` of a run's row. Its entries replace those with the same names in `hf.workflow_step`. */
+export interface Checkpoint extends Header, StoredPhase {
+  readonly entries?: readonly StoredEntry[]
+  readonly hasArchive?: boolean
+  /**
+   * A hash of the checkpoint before this save archived its entries. A repeated save is recognized by the text
+   * of its checkpoint (S1 in `store.ts`), and without the hash two different saves could have the same text.
+   */
+  readonly digest?: string
+}
+
+/** Parses a checkpoint, and the JSON array of the archived entries. */
+export function toJournal(checkpoint: string | null, archive: string | null): Journal {
+  const parsed: Checkpoint = JSON.parse(checkpoint ?? '{"cycle":0}')
+  const archived: readonly StoredEntry[] = JSON.parse(archive ?? '[]')
+  const {
+    entries = [],
+    hasArchive = false,
+    digest: _digest,
+    pivot,
+    failure,
+    hasUndone,
+    ...header
+  } = parsed
+  return new Journal({
+    header,
+    phase: readPhase({ pivot, failure, hasUndone }),
+    entries: [...archived, ...entries].map((each) => [each.name, readEntry(each)]),
+    recent: entries.map(({ name }) => name),
+    hasArchive,
+  })
+}
+
+/** Returns the checkpoint of a journal, with the entries that are not archived. */
+export function writeCheckpoint(journal: Journal, digest?: string): string {
+  const { header, phase, hasArchive, recentEntries } = journal
+  const rest = JSON.stringify({
+    digest,
+    hasArchive: hasArchive || undefined,
+    ...header,
+    ...toStoredPhase(phase),
+  })
+  return `{"entries":[${recentEntries.map(writeEntry).join()}],${rest.slice(1)}`
+}
+
+/** Most entries of a checkpoint are unchanged from one save to the next. */
+const texts = new WeakMap<Entry, string>()
+
+/** Returns an entry as JSON text. */
+export function writeEntry(entry: Entry): string {
+  const text = texts.get(entry) ?? JSON.stringify(toStoredEntry(entry))
+  texts.set(entry, text)
+  return text
+}
+
+function readPhase({ pivot, failure, hasUndone }: StoredPhase): Phase {
+  if (failure !== undefined)
+    return hasUndone === undefined
+      ? { state: 'compensating', failure }
+      : { state: 'ended', failure, hasUndone }
+  if (pivot === undefined) return { state: 'reversible' }
+  return { state: pivot === 'sent' ? 'pivoting' : 'committed' }
+}
+
+/** Returns the fields of a checkpoint that stand for a phase. */
+export function toStoredPhase(phase: Phase): StoredPhase {
+  if (phase.state === 'ended') return { failure: phase.failure, hasUndone: phase.hasUndone }
+  if (phase.state === 'compensating') return { failure: phase.failure }
+  if (phase.state === 'reversible') return {}
+  return { pivot: phase.state === 'pivoting' ? 'sent' : 'passed' }
+}
+
+function readEntry(stored: StoredEntry): Entry {
+  const {
+    name,
+    kind,
+    target,
+    isPivot,
+    compensation,
+    position,
+    startedAtMs,
+    generation = 0,
+    children,
+  } = stored
+  const undo = readUndo(stored)
+  const step = {
+    ...readAttempts(stored),
+    history: stored.history,
+    setback: undo === undefined ? stored.setback : undefined,
+    ...(readOutcome(stored) ??
+      (undo === undefined ? readProgress(stored) : { state: 'stopped' as const })),
+  }
+  const identity = { name, kind, target, isPivot, compensation, position, startedAtMs, generation }
+  return { ...identity, step, undo, delivery: readDelivery(stored), children }
+}
+
+function readAttempts({
+  input,
+  sentAtMs,
+  keyExpiresAtMs,
+  mayHaveEffect,
+  wasRefused,
+}: StoredAttempts): Attempts {
+  const effect = mayHaveEffect ? 'possible' : wasRefused ? 'refused' : 'none'
+  return { effect, input, sentAtMs, keyExpiresAtMs }
+}
+
+function readOutcome(stored: StoredEntry): TaskState | undefined {
+  const { failure, output, isTransformed, assumed, endedAtMs = stored.startedAtMs } = stored
+  if (failure !== undefined)
+    return {
+      state: 'failed',
+      failure,
+      lateOutput: output,
+      endedAtMs,
+      isAssumed: assumed === 'failed' || undefined,
+    }
+  if (output === undefined) return undefined
+  return {
+    state: 'succeeded',
+    output,
+    isTransformed,
+    endedAtMs,
+    isAssumed: assumed === 'succeeded' || undefined,
+  }
+}
+
+function readProgress({
+  isInFlight,
+  startsOnlyOnce = false,
+  dueAtMs,
+  setback,
+  children,
+}: StoredEntry): TaskState {
+  if (isInFlight) return { state: 'running', startsOnlyOnce }
+  if (dueAtMs !== undefined) return { state: 'sleeping', dueAtMs }
+  if (setback?.retryAtMs !== undefined)
+    return { state: 'retrying', setback: { ...setback, retryAtMs: setback.retryAtMs } }
+  if (setback !== undefined) return { state: 'halted', setback }
+  if (children?.seenWakes !== undefined) return { state: 'waiting', seenWakes: children.seenWakes }
+  return { state: 'ready' }
+}
+
+function readUndo(stored: StoredEntry): Task | undefined {
+  const {
+    compensating,
+    compensationHistory: history,
+    compensatedAtMs: endedAtMs,
+    setback,
+    assumed,
+  } = stored
+  if (compensating === undefined) return undefined
+  const attempts = { ...readAttempts(compensating), history, setback }
+  if (endedAtMs === undefined) return { ...attempts, ...readProgress(stored) }
+  return {
+    ...attempts,
+    state: 'succeeded',
+    output: '',
+    endedAtMs,
+    isAssumed: assumed === 'compensated' || undefined,
+  }
+}
+
+function readDelivery({ order, isDetached, formerOrder, isDropped }: StoredEntry): Delivery {
+  if (order !== undefined) return { state: 'delivered', order }
+  if (isDetached) return { state: 'detached', order: formerOrder }
+  return { state: isDropped ? 'dropped' : 'pending' }
+}
+
+function toStoredEntry(entry: Entry): StoredEntry {
+  const { step, undo, delivery, children, generation, ...identity } = entry
+  const task = taskOf(entry)
+  return {
+    ...identity,
+    ...toStoredAttempts(step),
+    generation: generation || undefined,
+    assumed: assumptionOf(entry),
+    history: step.history,
+    dueAtMs: step.state === 'sleeping' ? step.dueAtMs : undefined,
+    output: savedOutputOf(entry),
+    isTransformed: step.state === 'succeeded' ? step.isTransformed : undefined,
+    failure: step.state === 'failed' ? step.failure : undefined,
+    endedAtMs: hasEnded(step) ? step.endedAtMs : undefined,
+    compensating: undo && toStoredAttempts(undo),
+    compensationHistory: undo?.history,
+    compensatedAtMs: hasEnded(undo) ? undo.endedAtMs : undefined,
+    isInFlight: task.state === 'running' || undefined,
+    startsOnlyOnce: (task.state === 'running' && task.startsOnlyOnce) || undefined,
+    setback: task.setback,
+    children: children && {
+      ...children,
+      seenWakes: task.state === 'waiting' ? task.seenWakes : undefined,
+    },
+    order: delivery.state === 'delivered' ? delivery.order : undefined,
+    isDetached: delivery.state === 'detached' || undefined,
+    formerOrder: delivery.state === 'detached' ? delivery.order : undefined,
+    isDropped: delivery.state === 'dropped' || undefined,
+  }
+}
+
+function toStoredAttempts({ effect, input, sentAtMs, keyExpiresAtMs }: Attempts): StoredAttempts {
+  const mayHaveEffect = effect === 'possible' || undefined
+  return {
+    input,
+    sentAtMs,
+    keyExpiresAtMs,
+    mayHaveEffect,
+    wasRefused: effect === 'refused' || undefined,
+  }
+}
+
+function assumptionOf({ step, undo }: Entry): StoredEntry['assumed'] {
+  if (hasEnded(undo) && undo.isAssumed) return 'compensated'
+  return hasEnded(step) && step.isAssumed ? step.state : undefined
+}

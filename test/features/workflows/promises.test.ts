@@ -1,0 +1,200 @@
+/**
+ * Tests promise combinators, steps that are awaited later, and several pivots, without I/O.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { StepFailed } from 'holdfast'
+import { begin, HOUR_MS, type Run } from './planner-rig.ts'
+import { rooms, type Steps, undoable } from './rig.ts'
+
+const item = { item: 'a' }
+const nothing = (): void => {}
+const reserve = (w: Steps, name: string) => w.call(name, rooms.reserve, item, undoable)
+const send = (w: Steps, name: string) => w.call(name, rooms.confirm, item, { compensate: false })
+const pay = (w: Steps, name: string) => w.step(name, nothing, { pivot: true })
+const review = (w: Steps, name: string) => w.wait(name, 'approved', { timeout: '20h' })
+
+type Wrapper = (step: Promise<unknown>) => Promise<unknown>
+
+const inHelper: Wrapper = async (step) => {
+  const value = await step
+  return value
+}
+
+/** The ways in which a step can reach a combinator. */
+const WRAPPERS: Readonly<Record<string, Wrapper>> = {
+  directly: (step) => step,
+  'through `then`': (step) => step.then((value) => value),
+  'through `catch`': (step) => step.catch(nothing),
+  'through two helpers': (step) => inHelper(inHelper(step)),
+  'through another combinator': (step) => inHelper(Promise.allSettled([step])),
+}
+
+for (const [how, wrap] of Object.entries(WRAPPERS)) {
+  for (const [name, outcome, combine] of [
+    ['race', 'ok', (all: unknown[]) => Promise.race(all)],
+    ['any', 'ok', (all: unknown[]) => Promise.any(all)],
+    ['all', 'refused', (all: unknown[]) => Promise.all(all).catch(nothing)],
+  ] as const)
+    test(`P9: a step that loses Promise.${name} ${how} is compensated, and one beside it is finished`, async () => {
+      const run = await begin(async (w) => {
+        void wrap(reserve(w, 'beside'))
+        await combine([send(w, 'first'), wrap(reserve(w, 'loser'))])
+      })
+      await run.end('unknown', outcome, 'unknown')
+
+      assert.deepEqual(await run.succeed(), ['undo loser', 'beside'])
+      assert.deepEqual([run.isFinished, run.failure], [true, undefined])
+    })
+
+  for (const isReused of [false, true])
+    test(`P9: a loop that races ${isReused ? 'one wait' : 'new waits'} ${how} misses no event`, async () => {
+      const run = await begin(async (w) => {
+        const only = isReused ? wrap(review(w, 'review')) : undefined
+        for (let n = 0; ; n += 1) {
+          if (
+            await Promise.race([only ?? wrap(review(w, `review:${n}`)), w.sleep(`rest:${n}`, '1h')])
+          )
+            return n
+          await send(w, `remind:${n}`)
+        }
+      })
+      assert.deepEqual(await run.claim(HOUR_MS), ['remind:0'])
+      run.receive('approved', 'ann')
+      await run.end('pending')
+      await run.end('ok')
+
+      assert.deepEqual([run.result, run.events], [1, []])
+    })
+
+  test(`P9: a pivot that has lost ${how} never starts`, async () => {
+    const run = await begin(async (w) => {
+      await Promise.any([wrap(pay(w, 'one')), wrap(pay(w, 'two'))])
+      await send(w, 'receipt')
+    })
+
+    assert.deepEqual([await run.succeed(), run.isFinished], [['one', 'receipt'], true])
+  })
+}
+
+test('a wait in the background takes its event, although another step has lost a race', async () => {
+  const run = await begin(async (w) => {
+    let isHeld = false
+    void review(w, 'hold').then(() => (isHeld = true))
+    await Promise.race([send(w, 'a'), w.sleep('limit', '1h')])
+    await send(w, 'b')
+    return isHeld
+  })
+  await run.end('ok')
+  run.receive('approved', 'ann')
+  await run.end('pending')
+  await run.end('ok')
+
+  assert.equal(run.result, true)
+})
+
+test('a pivot does not wait for the retries of a step that has lost', async () => {
+  const run = await begin((w) =>
+    Promise.any([send(w, 'a'), send(w, 'b')]).then(() => pay(w, 'pay')),
+  )
+
+  assert.deepEqual(await run.end('failed', 'ok'), ['pay'])
+})
+
+test('steps can be awaited later, and both may fail inside one `try`', async () => {
+  const run = await begin(
+    async (w) => {
+      const [a, b] = [send(w, 'a'), send(w, 'b')]
+      try {
+        return [await a, await b]
+      } catch (error) {
+        return error instanceof StepFailed && [error.step, error.code]
+      }
+    },
+    { retry: { maxAttempts: 1 } },
+  )
+  await run.end('pending', 'failed')
+  await run.end('failed')
+
+  assert.deepEqual(run.result, ['a', 'HF_CONNECTION_LOST'])
+})
+
+test('a run can return the results of Promise.allSettled', async () => {
+  const run = await begin((w) => Promise.allSettled([send(w, 'a'), send(w, 'b')]), {
+    retry: { maxAttempts: 1 },
+  })
+  await run.end('failed', 'refused')
+
+  assert.partialDeepStrictEqual(run.result, [
+    { reason: { code: 'HF_CONNECTION_LOST' } },
+    { reason: { code: 'full' } },
+  ])
+})
+
+for (const [name, program] of Object.entries<Run>({
+  'Promise.any': (w) => Promise.any([send(w, 'a'), send(w, 'b')]),
+  'a `cause`': (w) =>
+    send(w, 'b').catch((cause: unknown) => Promise.reject(new Error('wrapped', { cause }))),
+}))
+  test(`the failure of a step fails the run through ${name}`, async () => {
+    const run = await begin(program)
+    await run.end('refused', 'refused')
+
+    assert.deepEqual([run.isFinished, run.failure?.step], [true, 'b'])
+  })
+
+test('a failure that nothing awaits parks the run, and `catch` repairs that', async () => {
+  const run = await begin(async (w) => void send(w, 'a'))
+  await run.end('refused')
+  assert.match(run.parkedReason, /Step 'a' has failed, but it is not awaited/)
+
+  await run.deploy(async (w) => void inHelper(inHelper(send(w, 'a'))).catch(nothing))
+  assert.ok(run.isFinished)
+})
+
+test('a helper that sleeps when the function ends parks the run, unless an error has skipped its `await`', async () => {
+  const helper = (w: Steps) => w.sleep('rest', '1h').then(() => send(w, 'late'))
+  const forgotten = await begin(async (w) => void helper(w))
+  const skipped = await begin(async (w) => {
+    const started = helper(w)
+    await send(w, 'a').then(() => started, nothing)
+  })
+  await skipped.end('refused')
+
+  assert.match(forgotten.parkedReason, /a helper that it has not awaited sleeps in step 'rest'/)
+  assert.deepEqual(await skipped.claim(HOUR_MS), ['late'])
+})
+
+test('P4: the unknown outcome of a second pivot reaches neither a `catch` nor a race', async () => {
+  const run = await begin(
+    async (w) => {
+      await pay(w, 'one')
+      await Promise.race([pay(w, 'two'), send(w, 'other'), w.sleep('limit', '1s')]).catch(nothing)
+      await send(w, 'refund')
+    },
+    { retry: { maxAttempts: 2 } },
+  )
+  assert.deepEqual(await run.end('ok'), ['other', 'two'])
+  assert.deepEqual(await run.completeWith('refused', 'unknown'), ['two'])
+  await run.end('unknown')
+
+  assert.deepEqual(await run.claim(HOUR_MS), [])
+  assert.match(run.parkedReason, /'two' needs an operator/)
+})
+
+test('P10: a pivot is repeated only within its `keyRetention`', async () => {
+  const run = await begin((w) => pay(w, 'pay'))
+  const longer = await begin((w) => w.step('pay', nothing, { pivot: true, keyRetention: '7d' }))
+
+  assert.deepEqual(await run.claim(23 * HOUR_MS), ['pay'])
+  assert.deepEqual(await run.claim(24 * HOUR_MS), [])
+  assert.match(run.parkedReason, /may no longer retain the idempotency key/)
+  assert.deepEqual(await longer.claim(24 * HOUR_MS), ['pay'])
+})
+
+test('the combinators are restored after an experiment', async () => {
+  const before = Object.getOwnPropertyDescriptors(Promise)
+  await Promise.all([1, 2].map(() => begin((w) => Promise.race([send(w, 'a'), Promise.resolve()]))))
+
+  assert.deepEqual(Object.getOwnPropertyDescriptors(Promise), before)
+})
