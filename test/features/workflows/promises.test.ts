@@ -11,6 +11,7 @@ const item = { item: 'a' }
 const nothing = (): void => {}
 const reserve = (w: Steps, name: string) => w.call(name, rooms.reserve, item, undoable)
 const send = (w: Steps, name: string) => w.call(name, rooms.confirm, item, { compensate: false })
+const sendLater = (w: Steps) => w.sleep('rest', '1h').then(() => send(w, 'late'))
 const pay = (w: Steps, name: string) => w.step(name, nothing, { pivot: true })
 const review = (w: Steps, name: string) => w.wait(name, 'approved', { timeout: '20h' })
 
@@ -119,6 +120,17 @@ test('steps can be awaited later, and both may fail inside one `try`', async () 
   assert.deepEqual(run.result, ['a', 'HF_CONNECTION_LOST'])
 })
 
+test('a failure in `for await` counts as handled', async () => {
+  const run = await begin(async (w) => {
+    try {
+      for await (const _ of [send(w, 'a'), send(w, 'b')]) nothing()
+    } catch {}
+  })
+  await run.end('refused', 'ok')
+
+  assert.ok(run.isFinished)
+})
+
 test('a run can return the results of Promise.allSettled', async () => {
   const run = await begin((w) => Promise.allSettled([send(w, 'a'), send(w, 'b')]), {
     retry: { maxAttempts: 1 },
@@ -153,10 +165,9 @@ test('a failure that nothing awaits parks the run, and `catch` repairs that', as
 })
 
 test('a helper that sleeps when the function ends parks the run, unless an error has skipped its `await`', async () => {
-  const helper = (w: Steps) => w.sleep('rest', '1h').then(() => send(w, 'late'))
-  const forgotten = await begin(async (w) => void helper(w))
+  const forgotten = await begin(async (w) => void sendLater(w))
   const skipped = await begin(async (w) => {
-    const started = helper(w)
+    const started = sendLater(w)
     await send(w, 'a').then(() => started, nothing)
   })
   await skipped.end('refused')

@@ -11,7 +11,11 @@ test("a helper that is awaited late ends no process, but the application's own r
     { encoding: 'utf8' },
   )
 
-  assert.match(stdout, /^full\n.*threw TypeError: a bug.*\n$/, stderr)
+  assert.match(
+    stdout,
+    /^full\n.*threw TypeError: a bug.*\n.*has failed, but it is not awaited.*\n$/,
+    stderr,
+  )
   assert.match(stderr, /from the application/)
   assert.equal(status, 1)
 })

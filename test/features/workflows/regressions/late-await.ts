@@ -14,12 +14,17 @@ const trip = workflow(trips, database, {
   ...defaults,
   async run(w, { id }) {
     const helper = async (): Promise<void> => {
-      await w.call('reserve', rooms.reserve, { item: id }, { compensate: rooms.release })
+      await w.call(
+        'reserve',
+        rooms.reserve,
+        { item: id === 'never' ? 'full' : id },
+        { compensate: rooms.release },
+      )
       throw new TypeError('a bug')
     }
     const reserved = helper()
     await w.sleep('pause', '1s')
-    await reserved
+    if (id !== 'never') await reserved
   },
 })
 
@@ -27,8 +32,10 @@ const trip = workflow(trips, database, {
   await using rig = await WorkflowRig.open(pglite, trip)
   await rig.start(trip, { id: 'full' })
   await rig.start(trip, { id: 'bug' })
+  await rig.start(trip, { id: 'never' })
   console.log((await rig.until(trip, 'full')).failure?.code)
-  console.log((await rig.until(trip, 'bug', (run) => run.stuckReason !== undefined)).stuckReason)
+  for (const id of ['bug', 'never'])
+    console.log((await rig.until(trip, id, (run) => run.stuckReason !== undefined)).stuckReason)
 }
 void Promise.reject(new Error('from the application'))
 await delay(1_000)

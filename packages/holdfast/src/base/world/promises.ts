@@ -15,11 +15,11 @@ export async function drainMicrotasks(): Promise<void> {
  * is treated as if nothing listened.
  */
 export function rejectionWatcher(
-  findHandler: () => ((error: unknown) => boolean) | undefined,
+  findHandler: (error: unknown) => ((error: unknown) => boolean) | undefined,
 ): () => void {
   let isListening = false
   const listener = (error: unknown): void => {
-    const handler = findHandler()
+    const handler = findHandler(error)
     if (handler?.(error) === true) process.emitWarning(isError(error) ? error : String(error))
     if (handler !== undefined || process.listenerCount('unhandledRejection') > 1) return
     process.off('unhandledRejection', listener)

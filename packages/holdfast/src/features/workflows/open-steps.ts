@@ -9,18 +9,14 @@
  * To observe the combinators, it wraps them while an experiment runs. The wrappers change neither results nor the order
  * of microtasks. A function that awaits one step at a time never needs an experiment. See ADR 0114.
  */
-import { promiseHooks } from 'node:v8'
+import { type HookCallbacks, promiseHooks } from 'node:v8'
 import { drainMicrotasks } from '../../base/world/index.ts'
 import { currentContext, type WorkflowScope } from '../../telemetry/index.ts'
 import type { Journal } from './journal.ts'
-import { Replay, type ReplaySource } from './replay.ts'
+import { PRETENDED_FAILURE, Replay, type ReplaySource } from './replay.ts'
 
 /** How many fallbacks an experiment follows, if the function catches each rejection and asks for another step. */
 const FALLBACKS_MAX = 100
-
-const REJECTION = new Error(
-  'Holdfast has rejected this step in a spare replay, to see whether it is still awaited',
-)
 
 /** The experiment for one step. */
 interface Probe {
@@ -61,7 +57,7 @@ class Observation {
       whenSettled(input, () => {
         const isLatest = this.inputs.get(input) === combinator && this.inputs.delete(input)
         if (this.probe === undefined) return
-        if (combinator.settledBy === undefined) reject(REJECTION)
+        if (combinator.settledBy === undefined) reject(PRETENDED_FAILURE)
         else if (isLatest && combinator.settledBy !== this.probe)
           this.probe.arrivals.push(combinator.settledBy)
       })
@@ -70,8 +66,8 @@ class Observation {
   }
 }
 
-function whenSettled(value: unknown, callback: () => unknown): void {
-  Promise.resolve(value).then(callback, callback)
+function whenSettled(value: unknown, react: () => unknown): void {
+  Promise.resolve(value).then(react, react)
 }
 
 const observations = new WeakMap<WorkflowScope, Observation>()
@@ -102,21 +98,24 @@ function sharing(install: () => () => void): <T>(work: () => Promise<T>) => Prom
   }
 }
 
+function callCombinator(real: Function, self: unknown, [inputs]: [Iterable<unknown>]): unknown {
+  return currentObservation()?.combine(real, [...inputs]) ?? Reflect.apply(real, self, [inputs])
+}
+
 const observingCombinators = sharing(() => {
   const originals = ['all', 'allSettled', 'any', 'race'].map((name): [string, Function] => [
     name,
     Reflect.get(Promise, name),
   ])
-  const apply = (real: Function, self: unknown, [inputs]: [Iterable<unknown>]): unknown =>
-    currentObservation()?.combine(real, [...inputs]) ?? Reflect.apply(real, self, [inputs])
-  for (const [name, real] of originals) Reflect.set(Promise, name, new Proxy(real, { apply }))
+  for (const [name, real] of originals)
+    Reflect.set(Promise, name, new Proxy(real, { apply: callCombinator }))
   return () => originals.forEach(([name, real]) => Reflect.set(Promise, name, real))
 })
 
 const observingPromises = sharing(() => {
   const settled = new WeakSet<Promise<unknown>>()
   const records = new WeakMap<Promise<unknown>, Set<Promise<unknown>>>()
-  const stop = promiseHooks.createHook({
+  const hooks: HookCallbacks = {
     init(promise, parent) {
       const observation = currentObservation()
       if (observation === undefined) return
@@ -131,8 +130,14 @@ const observingPromises = sharing(() => {
       const derived = records.get(promise)
       for (const each of derived ?? []) if (settled.has(each)) derived?.delete(each)
     },
-  })
-  return () => stop()
+  }
+  try {
+    const stop = promiseHooks.createHook(hooks)
+    return () => stop()
+  } catch {
+    // Bun has no promise hooks. `replay.ts` then ignores the rejections of an experiment as the process reports them.
+    return () => {}
+  }
 })
 
 /** Returns those of the named open steps that have lost, and that the function has not awaited again since. */
@@ -166,7 +171,7 @@ async function hasLost(replay: Replay, name: string): Promise<boolean> {
     round < FALLBACKS_MAX && steps.length > 0 && probe.arrivals.length === 0;
     round += 1
   )
-    steps = await replay.pretend(steps, REJECTION)
+    steps = await replay.pretend(steps, PRETENDED_FAILURE)
   const hasReacted =
     ending === undefined &&
     (steps.length > 0 || replay.ending !== undefined || replay.problem !== problem)
@@ -203,6 +208,13 @@ export async function findUnhandledSteps(
       if (derived.size === 0)
         promise.catch((error: unknown) => unhandled.push(...replay.stepsBehind(error)))
     await drainMicrotasks()
-    return unhandled
+    // V8 does not report every use of a promise, such as that by `for await`, so a second test has to agree.
+    const confirmed: string[] = []
+    for (const entry of journal.entries.filter(({ name }) => unhandled.includes(name))) {
+      const without = journal.copy()
+      without.set(entry, { delivery: { state: 'pending' } })
+      if ((await Replay.of(source, without)).ending !== undefined) confirmed.push(entry.name)
+    }
+    return confirmed
   })
 }

@@ -195,12 +195,20 @@ function namesOf(steps: readonly { readonly name: string }[]): string[] {
   return steps.map(({ name }) => name)
 }
 
-/** Orders outcomes for delivery: first those that the function had before a rewind, as it had them, and then by time. */
+/**
+ * Orders outcomes for delivery: first those that the function had before a rewind, as it had them, and then by
+ * time.
+ */
 function byArrival(one: Entry, other: Entry): number {
-  const order = ({ delivery }: Entry): number =>
-    (delivery.state === 'detached' ? delivery.order : undefined) ?? Number.MAX_SAFE_INTEGER
-  const time = ({ step }: Entry): number => (hasEnded(step) ? step.endedAtMs : 0)
-  return order(one) - order(other) || time(one) - time(other)
+  return formerOrderOf(one) - formerOrderOf(other) || endOf(one) - endOf(other)
+}
+
+function formerOrderOf({ delivery }: Entry): number {
+  return (delivery.state === 'detached' ? delivery.order : undefined) ?? Number.MAX_SAFE_INTEGER
+}
+
+function endOf({ step }: Entry): number {
+  return hasEnded(step) ? step.endedAtMs : 0
 }
 
 class Planner {
@@ -367,13 +375,7 @@ class Planner {
     const open = this.#open
     const hasStepsLeft = this.#replay.ending === undefined || open.length > 0
     if (hasStepsLeft && this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
-    // A step that the function has gone on without is compensated before another one starts (P6, P9).
-    const unwanted = journal.entries.findLast(
-      (each) =>
-        (each.delivery.state === 'dropped' ||
-          (each.delivery.state === 'delivered' && each.step.state === 'failed')) &&
-        this.#needsUndo(each),
-    )
+    const unwanted = this.#findUnwanted()
     const steps = open.filter((each) => !isTimer(each))
     if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) await this.#undo(unwanted)
     else if (!hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
@@ -381,6 +383,22 @@ class Planner {
       for (const request of await this.#startable(steps, unwanted !== undefined))
         await this.#start(request)
     return this.#parkForOperator()
+  }
+
+  /**
+   * Returns a step that the function has gone on without, which is compensated before another one starts (P6, P9).
+   * Failed steps come first, because their compensation can rewind the function, which then needs the dropped ones.
+   */
+  #findUnwanted(): Entry | undefined {
+    const { entries } = this.#journal
+    return (
+      entries.findLast(
+        (each) =>
+          each.step.state === 'failed' &&
+          each.delivery.state === 'delivered' &&
+          this.#needsUndo(each),
+      ) ?? entries.findLast((each) => each.delivery.state === 'dropped' && this.#needsUndo(each))
+    )
   }
 
   /**
@@ -471,12 +489,20 @@ class Planner {
       })
   }
 
+  /** Lets a release whose function goes on for longer have the dropped steps that have not been compensated. */
+  #resumeDroppedSteps(): void {
+    for (const entry of this.#journal.entries)
+      if (entry.delivery.state === 'dropped' && entry.undo === undefined)
+        this.#journal.set(entry, { delivery: { state: 'pending' } })
+  }
+
   /** Gives the function one more outcome. Returns false if there is none. */
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
     const { ending, open } = this.#replay
     if (ending?.kind === 'failed' || ending?.kind === 'aborted') return false
-    if (ending !== undefined && open.length > 0) await this.#dropLostSteps()
+    if (ending === undefined) this.#resumeDroppedSteps()
+    else if (open.length > 0) await this.#dropLostSteps()
     // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
     const isHeld = journal.entries.some(isUnknownPivot)
     const [ended] = open
@@ -668,8 +694,8 @@ class Planner {
   }
 
   /**
-   * Throws if the function has ended without awaiting a sleep or a step that has failed. A function that has caught an
-   * error is excused, because that error may have made it skip the `await`.
+   * Throws if the function has ended without awaiting a sleep, a step that has failed, or a pivot that has succeeded.
+   * A function that has caught an error is excused, because that error may have made it skip the `await`.
    */
   async #assertAwaited(): Promise<void> {
     const replay = this.#replay
@@ -682,6 +708,15 @@ class Planner {
       throw workflowValues.invalidValue(
         `Step '${failed}' has failed, but it is not awaited. Await it, or add \`.catch\` if it may fail`,
       )
+    for (const { name, delivery, isPivot, step, children } of this.#journal.entries)
+      if (
+        delivery.state === 'dropped' &&
+        (isPivot ? step.state === 'succeeded' : children?.pivot === 'passed')
+      )
+        throw workflowValues.invalidValue(
+          `Step '${name}' has lost a race, but has passed a pivot of which the function does not know. ` +
+            'Check what the run has done instead, and await the step. To limit a child, give its workflow a `timeout`',
+        )
     for (const { name, kind } of replay.requests.values())
       if (kind === 'sleep' && !replay.isAwaited(name))
         throw workflowValues.invalidValue(

@@ -75,13 +75,20 @@ const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined
 /** The start of the reason that is stored when a run is parked because of a misfit. */
 export const CANNOT_CONTINUE = 'This release cannot continue the run. '
 
+/** The error with which `open-steps.ts` rejects steps. */
+export const PRETENDED_FAILURE: Error = new Error(
+  'Holdfast has rejected this step in a spare replay, to see whether it is still awaited',
+)
+
 const GUARD_IT = 'Guard the change with `w.since`, or keep the old code until its runs have ended'
 
 /**
  * Passes the function's unhandled rejections to `#onUnhandled`, so that they do not end the process. Every
  * process that claims the run or checks it at startup would replay the same rejection, and crash too.
  */
-const watchRejections = rejectionWatcher(() => currentContext()?.workflowScope?.onUnhandled)
+const watchRejections = rejectionWatcher((error) =>
+  error === PRETENDED_FAILURE ? () => false : currentContext()?.workflowScope?.onUnhandled,
+)
 
 /** The promise of a step, which notices whether the function uses it. */
 class StepPromise {
@@ -89,9 +96,9 @@ class StepPromise {
   readonly outcome: PromiseWithResolvers<unknown> = Promise.withResolvers()
 
   /** The function may await the step later, so the rejection must not count as unhandled now. */
-  reject(error: Error): void {
+  reject(reason: Error): void {
     this.outcome.promise.catch(() => {})
-    this.outcome.reject(error)
+    this.outcome.reject(reason)
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- `await` bypasses the `then` of a real promise.

@@ -2,7 +2,8 @@
  * The states of a run and of its steps, and the table of the transitions between them.
  *
  * A step and its compensation go through the same states, so each is a `Task`. `journal.ts` enforces the table, and
- * `stored-journal.ts` converts the states to JSON. Times are milliseconds since the Unix epoch, by the database's clock.
+ * `stored-journal.ts` converts the states to JSON. Times are milliseconds since the Unix epoch, by the
+ * database's clock.
  */
 import type { Code } from '../../base/errors/index.ts'
 import type { AttemptRecord } from '../../execution/work/index.ts'
@@ -21,7 +22,10 @@ export type Phase =
   /** A pivot of the run or of a descendant has succeeded, so it only goes forward. */
   | { readonly state: 'committed' }
   | { readonly state: 'compensating'; readonly failure: StoredFailure }
-  /** It has ended without completing. `hasUndone` is true if it or a descendant ran a compensation or `onCompensated`. */
+  /**
+   * It has ended without completing. `hasUndone` is true if it or a descendant ran a compensation or
+   * `onCompensated`.
+   */
   | { readonly state: 'ended'; readonly failure: StoredFailure; readonly hasUndone: boolean }
 
 /** Where a step or a compensation stands. */
@@ -110,7 +114,10 @@ export interface Setback {
 
 /** What the attempts of a task have left behind. It carries over from one state to the next. */
 export interface Attempts {
-  /** `refused` means that a callee has returned a business error, or that a pivot has reported that it had no effect. */
+  /**
+   * `refused` means that a callee has returned a business error, or that a pivot has reported that it had no
+   * effect.
+   */
   readonly effect: 'none' | 'possible' | 'refused'
   /** The input of a call as JSON text. It is stored so that every attempt sends the same one. */
   readonly input?: string | undefined
@@ -212,7 +219,10 @@ export function mayHaveEffect({ step, undo }: Entry): boolean {
   return undo?.state !== 'succeeded' && (step.effect === 'possible' || step.state === 'running')
 }
 
-/** True if a compensation has undone a step. That of a step with children counts only if a child has undone something. */
+/**
+ * True if a compensation has undone a step. That of a step with children counts only if a child has undone
+ * something.
+ */
 export function wasUndone({ undo, children }: Entry): boolean {
   return undo?.state === 'succeeded' && (children === undefined || undo.effect === 'possible')
 }

@@ -69,7 +69,10 @@ export function stepKeysOf({ entries }: Journal): string[] {
 export const IS_IN_LEVEL_SQL = `parent is not null
   and parent->>'key' = any(array(select json_array_elements_text($1::text::json)))`
 
-/** Summarizes the runs of one level whose `CHILD_STATE_SQL` is at least $2. It returns text, which no driver converts. */
+/**
+ * Summarizes the runs of one level whose `CHILD_STATE_SQL` is at least $2. It returns text, which no driver
+ * converts.
+ */
 const READ_LEVEL = `
   with level as (
     select id, checkpoint, expires_at is null as is_unfinished,
@@ -111,7 +114,10 @@ const CANCEL_LEVEL = `
   )
   select distinct name from canceled`
 
-/** Reads the descendants of the steps with these keys. With `failed`, it follows only children that did not complete. */
+/**
+ * Reads the descendants of the steps with these keys. With `failed`, it follows only children that did not
+ * complete.
+ */
 export async function readDescendants(
   query: Query,
   stepKeys: readonly string[],
