@@ -99,7 +99,9 @@ for (const isAnalyzed of [false, true]) {
         Object.assign(each, { progress: null, commits: 0, leaseMs: 15_000 }),
       )
       assert.ok(one && other)
-      assert.deepEqual(await measure('renew', () => renew(db, 'job', [one])), ['held'])
+      assert.deepEqual(await measure('renew', () => renew(db, JOB_TABLE, [one], 1)), [
+        { state: 'held', wakes: 0 },
+      ])
       await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))
       await measure('release', () => release(db, 'job', other, { status: 'failed' }))
       await measure('wake', () =>

@@ -1,12 +1,12 @@
 /**
  * Renews the leases of a worker's attempts with one statement, which also saves their progress and
- * finds cancellations. It has its own connection, so that a busy pool does not cost items their leases.
+ * finds cancellations and wakeups. It has its own connection, so that a busy pool does not cost items their leases.
  */
 import { unconfirmedMsMax } from './lease-duration.ts'
-import { type Database, isHeldSql, isOwnedSql } from '../../db/index.ts'
+import { type Database, isHeldSql, isOwnedSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
 import { BackgroundLoop } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
-import type { Lease, QueueDefinition, WorkAttempt } from './kind.ts'
+import type { Lease, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
 import { renewSql } from './transitions.ts'
 
@@ -34,7 +34,7 @@ const connections = new WeakMap<Database, { dedicated: Database | undefined; use
 /** The heartbeat of one worker. */
 export class LeaseKeeper {
   readonly #context: ServiceContext
-  readonly #table: string
+  readonly #kind: WorkTable
   readonly #held = new Set<Held>()
   readonly #loop: BackgroundLoop
   #dedicated: Database | undefined
@@ -42,11 +42,11 @@ export class LeaseKeeper {
   /** True if the next step renews every lease, however recent, to find cancellations. */
   #isUrgent = false
 
-  constructor(context: ServiceContext, table: string) {
+  constructor(context: ServiceContext, kind: WorkTable) {
     this.#context = context
-    this.#table = table
+    this.#kind = kind
     this.#loop = new BackgroundLoop(context, {
-      name: `${table} heartbeat`,
+      name: `${kind.table} heartbeat`,
       step: () => this.#step(),
     })
   }
@@ -96,11 +96,14 @@ export class LeaseKeeper {
   async #step(): Promise<number> {
     const { database, world } = this.#context
     const dueMs = this.#isUrgent ? Infinity : world.clock.monotonicMs() - RENEW_AFTER_MS
-    const due = [...this.#held].filter(
-      (each) => each.attempt.hasNewProgress || each.confirmedMs <= dueMs,
-    )
+    const isDue = (each: Held): boolean => each.attempt.hasNewProgress || each.confirmedMs <= dueMs
+    const due = [...this.#held].filter(isDue)
+    const watched = [...this.#held].filter((each) => !isDue(each) && 'onWakes' in each.attempt)
     this.#isUrgent = false
-    const moved = due.length === 0 ? [] : await this.#renew(this.#dedicated ?? database, due)
+    const moved =
+      due.length + watched.length === 0
+        ? []
+        : await this.#renew(this.#dedicated ?? database, due, watched)
     await Promise.all(moved.map((each) => this.#renewMoved(each)))
     this.#isIdle = this.#held.size === 0
     return this.#isIdle ? IDLE_MS : TICK_MS
@@ -120,22 +123,31 @@ export class LeaseKeeper {
 
   /**
    * Renews leases, and interrupts the attempts that are canceled or have lost theirs. Returns the
-   * attempts whose buckets the database does not own.
+   * attempts whose buckets the database does not own. The items of `watched` are only read.
    */
-  async #renew(database: Database, due: readonly Held[]): Promise<readonly Held[]> {
+  async #renew(
+    database: Database,
+    due: readonly Held[],
+    watched: readonly Held[] = [],
+  ): Promise<readonly Held[]> {
     const { clock, timers } = this.#context.world
     const sentMs = clock.monotonicMs()
     for (const { attempt } of due) attempt.hasNewProgress = false
-    const leases = due.map(({ attempt }) => attempt.lease)
-    const states = await renew(database, this.#table, leases).catch((error: unknown) => {
-      this.#loop.report(error)
-      return undefined
-    })
-    for (const [index, held] of due.entries()) {
-      const state = states?.[index]
+    const all = [...due, ...watched]
+    const leases = all.map(({ attempt }) => attempt.lease)
+    const reports = await renew(database, this.#kind, leases, due.length).catch(
+      (error: unknown) => {
+        this.#loop.report(error)
+        return undefined
+      },
+    )
+    for (const [index, held] of all.entries()) {
+      const { state, wakes = 0 } = reports?.[index] ?? {}
       if (state === 'elsewhere' || !this.#held.has(held)) continue
       held.cancelExpiry?.()
-      if (state === 'held' || state === 'canceled') held.confirmedMs = sentMs
+      if (index < due.length && (state === 'held' || state === 'canceled'))
+        held.confirmedMs = sentMs
+      if (state === 'held') held.attempt.onWakes?.(wakes)
       if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
       const leftMs = Math.max(
         0,
@@ -146,12 +158,16 @@ export class LeaseKeeper {
       if (state === undefined && !database.exclusive)
         held.cancelExpiry = timers.after(leftMs, () => held.attempt.interrupt('unconfirmed'))
     }
-    return due.filter((_, index) => states?.[index] === 'elsewhere')
+    return all.filter((_, index) => reports?.[index]?.state === 'elsewhere')
   }
 }
 
-/** `elsewhere` means that the database does not own the item's bucket. */
-type LeaseState = 'held' | 'canceled' | 'lost' | 'elsewhere'
+/** What the heartbeat finds out about a lease. */
+interface LeaseReport {
+  /** `elsewhere` means that the database does not own the item's bucket. */
+  readonly state: 'held' | 'canceled' | 'lost' | 'elsewhere'
+  readonly wakes: number
+}
 
 /** True for the item of the row `lease`, as long as the same claim owns it. */
 const IS_LEASED = `name = lease.name
@@ -159,8 +175,8 @@ const IS_LEASED = `name = lease.name
   and id = lease.id
   and owner = lease.owner`
 
-/** Selects a `LeaseState` for each `Lease` in `$1`, which is a JSON list. */
-const heartbeatSql = (table: string): string => `
+/** Selects a `LeaseReport` for each `Lease` in the JSON list `$1`, and renews the first `$2` of them. */
+const heartbeatSql = ({ table, wakesSql = '0' }: WorkTable): string => `
   -- The given leases, numbered so that the result has the same order.
   with lease as materialized (
     select *
@@ -183,6 +199,7 @@ const heartbeatSql = (table: string): string => `
         select ctid
         from hf.${table}
         where ${IS_LEASED}
+          and lease.ordinality <= $2::int
         for no key update skip locked
       ) as locked
     where item.ctid = locked.ctid
@@ -191,28 +208,32 @@ const heartbeatSql = (table: string): string => `
   select
     case
       when not ${isOwnedSql()} then 'elsewhere'
-      else coalesce(
-        (
-          select case when is_canceled then 'canceled' else 'held' end
-          from hf.${table}
-          where ${IS_LEASED}
-        ),
-        'lost'
-      )
-    end as state
+      else coalesce(found.state, 'lost')
+    end as state,
+    coalesce(found.wakes, 0) as wakes
   from lease
+  left join lateral (
+    select case when is_canceled then 'canceled' else 'held' end as state, ${wakesSql} as wakes
+    from hf.${table} as item
+    where ${IS_LEASED}
+    ${OPTIMIZATION_FENCE}
+  ) as found on true
   order by ordinality`
 
-/** Returns the state of each lease. It waits for no row lock, so one item cannot cost the others their leases. */
+/**
+ * Renews the first `count` leases, and reports on all. It waits for no row lock, so one item cannot cost the others
+ * their leases.
+ */
 export async function renew(
   database: Database,
-  table: string,
+  kind: WorkTable,
   leases: readonly Lease[],
-): Promise<LeaseState[]> {
-  const rows = await select<{ state: LeaseState }>(
+  count: number,
+): Promise<LeaseReport[]> {
+  return select(
     { queryAll: (statements) => database.queryAll(statements, TIMEOUT) },
-    heartbeatSql(table),
+    heartbeatSql(kind),
     JSON.stringify(leases),
+    count,
   )
-  return rows.map(({ state }) => state)
 }
