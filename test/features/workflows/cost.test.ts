@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/index.ts'
-import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
 import { sqlTag } from '../../../packages/holdfast/src/db/index.ts'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
@@ -27,9 +26,7 @@ async function listRoundTrips(trip: Workflow<{ id: string }>): Promise<string[]>
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
   await rig.firstInstance.drain()
   const recorded = recordRoundTrips(connectPostgres({ url: rig.url ?? '', poolSize: 4 }))
-  // On a slow machine, the run would otherwise give up its slot between steps.
-  const clock = { ...nodeClock, monotonicMs: () => nodeClock.monotonicMs() / 20 }
-  const instance = await rig.addInstance([trip], { pool: recorded.pool, world: { clock } })
+  const instance = await rig.addInstance([trip], { pool: recorded.pool })
   recorded.take()
   await rig.start(trip, { id: 't1' }, instance)
   await eventually(() => rig.count('completed') === 1)

@@ -103,6 +103,29 @@ describe('the worker', { concurrency: 3 }, () => {
     assert.deepEqual(order, ['short', 'long'])
   })
 
+  test('an event reaches a run in a series of transactions', async () => {
+    const declared = workflow(trips, database, {
+      ...defaults,
+      events: decisions,
+      async run(w) {
+        const state = { isApproved: false }
+        const work = async (): Promise<boolean> => {
+          for (let n = 0; n < 100 && !state.isApproved; n += 1)
+            await w.transaction(`work:${n}`, () => sleep(nodeTimers, 200))
+          return state.isApproved
+        }
+        const approval = w.wait('approval', 'approved', { timeout: '1h' })
+        return Promise.all([work(), approval.then(() => (state.isApproved = true))])
+      },
+    })
+    await using rig = await WorkflowRig.open(postgres, declared)
+    await rig.start(declared, { id: 't1' })
+    await eventually(() => rig.count('step-completed') > 0)
+    await rig.deliver('approved', 't1')
+
+    assert.deepEqual((await rig.until(declared, 't1')).result, [true, true])
+  })
+
   test('a telemetry listener that throws changes no outcome, and is reported once', async () => {
     const declared = workflow(trips, database, {
       ...defaults,

@@ -2,6 +2,7 @@
  * The `holdfast jobs` commands. Stored text is escaped, because it can come from a system's users.
  */
 import { formatHistory } from '../format-history.ts'
+import { formatProgress } from '../format-progress.ts'
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import type { OperationResults } from '../../features/index.ts'
@@ -106,8 +107,7 @@ function formatJob(job: ListedJob): string {
     job.version > 1 && `version ${job.version}`,
     account && `account ${account}`,
     job.key && `key ${job.key}`,
-    progress && `${progress.done}/${progress.total ?? '?'}`,
-    progress?.message,
+    progress && formatProgress(progress),
     failures > 0 && plural(failures, 'failed attempt'),
     job.stuckSinceMs !== null && `stuck since ${formatTimestamp(job.stuckSinceMs)}`,
     job.isBreakerOpen && `circuit breaker open${job.key && ` for ${job.key}`}`,

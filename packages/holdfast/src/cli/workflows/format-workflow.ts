@@ -3,6 +3,7 @@
  * and error messages can come from a system's users.
  */
 import { formatHistory } from '../format-history.ts'
+import { formatProgress } from '../format-progress.ts'
 import { escapeText } from '../../base/errors/index.ts'
 import { formatTimestamp } from '../../base/world/index.ts'
 import {
@@ -33,6 +34,7 @@ export function formatSummary(run: InService<WorkflowSummary>): string {
     formatTitle(run),
     status,
     steps.length > 0 && `at ${escapeText(steps.join(', '))}`,
+    run.progress && escapeText(formatProgress(run.progress)),
     events > 0 && plural(events, 'unconsumed event'),
     paint('dim', `since ${formatTime(run.startedAtMs)}`),
     wakeAtMs !== null && paint('dim', `due ${formatTime(wakeAtMs)}`),

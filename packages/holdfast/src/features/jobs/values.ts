@@ -74,13 +74,13 @@ export async function fillInput(
 }
 
 /** Returns a progress as JSON text. */
-export function encodeProgress(progress: JobProgress): string {
+export function encodeProgress(progress: JobProgress, values: StoredValues = jobValues): string {
   assertKnownOptions('progress', progress, ['done', 'total', 'message'])
   const { done, total = 0, message = '' } = progress
   if (!Number.isFinite(done) || !Number.isFinite(total))
-    throw invalidValue('the `done` and `total` of a progress must be finite numbers')
+    throw values.invalidValue('the `done` and `total` of a progress must be finite numbers')
   if (typeof message !== 'string' || message.length > MESSAGE_CHARS_MAX)
-    throw invalidValue(
+    throw values.invalidValue(
       `the message of a progress must be text of at most ${MESSAGE_CHARS_MAX} characters`,
     )
   return JSON.stringify({ ...progress, message: progress.message && toStorableLines(message) })

@@ -1,5 +1,6 @@
 /**
- * The operator actions on workflows. A read-only token receives no inputs, results, payloads or keys.
+ * The operator actions on workflows.
+ * A read-only token receives no inputs, results, payloads, keys or progress messages.
  */
 import { assert, usageError } from '../../base/errors/index.ts'
 import { type Database, DatabaseView, isOwnedSql } from '../../db/index.ts'
@@ -115,7 +116,7 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
         compare(other.id, one.id),
     )
     .slice(0, filter.limit)
-  return call.canReadPayloads ? runs : runs.map(withoutKey)
+  return call.canReadPayloads ? runs : runs.map(redact)
 }
 
 /** Compares strings by their bytes, as the database does when it selects the next page. */
@@ -176,6 +177,10 @@ async function findOwner(call: OperationCall): Promise<Database> {
   )
 }
 
+function redact<Run extends WorkflowSummary>(run: Run): Run {
+  return { ...withoutKey(run), progress: run.progress && { ...run.progress, message: undefined } }
+}
+
 function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
   const entries = run.entries.map((entry) => ({
     ...entry,
@@ -185,7 +190,7 @@ function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
   }))
   const pendingEvents = run.pendingEvents.map((event) => ({ ...event, payload: '' }))
   const failure = run.failure && { ...run.failure, data: undefined }
-  return withoutKey({ ...run, input: null, result: null, failure, entries, pendingEvents })
+  return redact({ ...run, input: null, result: null, failure, entries, pendingEvents })
 }
 
 function withoutValues(given: Task): Task {

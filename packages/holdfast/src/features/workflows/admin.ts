@@ -17,6 +17,7 @@ import { toStoredText } from '../../execution/background/index.ts'
 import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, RETRY_SQL } from '../../execution/work/index.ts'
 import {
   type CancelWorkflowResult,
+  type JobProgress,
   WORKFLOW_JOB_PREFIX,
   type WorkflowStatus,
 } from '../../model/index.ts'
@@ -42,6 +43,8 @@ export interface WorkflowSummary extends RunName {
   readonly key: string
   /** Up to ten steps in progress. */
   readonly steps: readonly string[]
+  /** An instance of version 0.2 omits it. */
+  readonly progress?: JobProgress | null
   /** The last error of a step in progress, or why the run is parked or was compensated. */
   readonly error: string | null
   readonly stuckReason: string | null
@@ -110,7 +113,7 @@ const NAME_SQL = `substr(name, ${WORKFLOW_JOB_PREFIX.length + 1})`
 const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 
 /** The columns of a `WorkflowSummary`. */
-const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error,
+const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error, progress,
   ${STUCK_REASON_SQL} as "stuckReason",
   ${IS_OUTCOME_UNKNOWN_SQL} as "isOutcomeUnknown",
   coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,

@@ -320,7 +320,7 @@ async function startRun(access: RunAccess, input: unknown): Promise<StartedWorkf
  * can have its own type parsers.
  */
 const selectSnapshots = (more = ''): string => `
-  select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy",
+  select run_id as id, ${STATUS_SQL} as status, context->'principal'->>'id' as "startedBy", progress::text,
     checkpoint::text, result::text, ${RECEIPTS_SQL} as receipts, ${STUCK_REASON_SQL} as "stuckReason"${more}
   from hf.job as job`
 
@@ -328,6 +328,7 @@ interface SnapshotRow {
   readonly id: string
   readonly status: WorkflowStatus
   readonly startedBy: string | null
+  readonly progress: string | null
   readonly checkpoint: string
   readonly result: string | null
   readonly stuckReason: string | null
@@ -405,6 +406,7 @@ function toSnapshot<Result>(row: SnapshotRow): WorkflowSnapshot<Result> {
     status: row.status,
     startedBy: row.startedBy ?? undefined,
     steps,
+    progress: row.progress === null ? undefined : JSON.parse(row.progress),
     // The cast is safe because this workflow's function has returned the value.
     result: decodeResult(row.result) as Result,
     failure: failure && { ...failure, ...(failure.data !== undefined && { data }) },

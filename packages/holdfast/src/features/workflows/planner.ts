@@ -687,6 +687,9 @@ class Planner {
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
     this.#assertMayRepeat()
     const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
+    // A cycle that has taken an event is not a busy loop, and more events may be waiting.
+    if (this.#journal.entries.some((each) => each.kind === 'wait' && Boolean(savedOutputOf(each))))
+      return { kind: 'again', input, wakeAtMs: this.#circumstances.now.earliestMs }
     // Cycles start at least a second apart. If an event has started this one early, count that second from
     // now.
     const startMs = Math.min(this.#cycleStartMs, this.#circumstances.now.earliestMs)

@@ -21,6 +21,7 @@ import {
   describeIssues,
   type EdgeOperation,
   jobOperation,
+  type JobProgress,
   type Principal,
   Refused,
   type Service,
@@ -32,6 +33,7 @@ import { validate } from '../../model/serialization/index.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/index.ts'
 import { decodeValue } from '../jobs/index.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { RunProgress } from './progress.ts'
 import {
   type CallRequest,
   type FunctionRequest,
@@ -52,6 +54,8 @@ export interface ReplaySource {
   readonly principal: Principal | undefined
   readonly input: string | null
   readonly version: number
+  /** Receives what the function reports. The check of a deploy has none. */
+  readonly progress?: RunProgress
 }
 
 /** How the function has ended. `failed` means that it has not caught the error of the named step. */
@@ -146,9 +150,12 @@ export class Replay {
   #isRunning = true
   /** True while the function may be at a line that an earlier execution has passed. */
   #isPast: boolean
+  /** True until the function has received every outcome that an earlier execution has saved. */
+  #isReplaying: boolean
 
   private constructor(source: ReplaySource, journal: Journal) {
     this.#source = source
+    this.#isReplaying = journal.size > 0
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
     this.#isPast = journal.size > 0
@@ -169,6 +176,7 @@ export class Replay {
       await replay.deliver(entry)
     }
     replay.#isPast = journal.entries.some(({ delivery }) => delivery.state === 'detached')
+    replay.#isReplaying = false
     const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
     const [instead] = replay.#open.keys()
     if (missed !== undefined)
@@ -421,9 +429,16 @@ export class Replay {
       fanOut: (name: string, child: object, options: Options = {}) =>
         this.#request(name, (stored) => build.fanOut(stored, child, options)),
       again: (input: unknown) => this.#again(input),
+      progress: (given: JobProgress) => this.#reportProgress(given),
       abort: (code: string) => this.#abort(code),
       since: (change: string) => this.#since(change),
     }
+  }
+
+  #reportProgress(given: JobProgress): void {
+    const { progress = new RunProgress(() => {}) } = this.#source
+    if (currentContext()?.workflowScope?.step !== undefined) progress.reportFromStep(given)
+    else progress.reportFromFunction(given, this.#isReplaying)
   }
 
   #again(input: unknown): StepPromise {

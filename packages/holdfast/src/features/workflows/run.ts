@@ -54,6 +54,7 @@ import {
 } from './outcomes.ts'
 import { OutputWriter } from './output-writer.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
+import { RunProgress } from './progress.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
 import { runAsCaller } from './requests.ts'
@@ -73,11 +74,11 @@ interface Prepared extends Plan {
   readonly recorded: number
 }
 
-/** After this time, a run gives up its slot when no step is in flight. */
+/** After this time, a run that should yield gives up its slot when no step is in flight. */
 const TURN_MS = 1_000
 
-/** How often a run with a step in flight looks for events and a cancellation. */
-const POLL_MS = 1_000
+/** How often a run with a step in flight plans again, which needs no statement unless something has changed. */
+const REPLAN_MS = 1_000
 
 /** The time limit of a transaction that starts or examines children. */
 const CHILDREN_MS = 30_000
@@ -95,7 +96,7 @@ class LeaseLost extends Error {}
 
 /** Call `run` once. */
 export class WorkflowAttempt implements WorkAttempt {
-  readonly lease: Lease
+  lease: Lease
   readonly started: Promise<void>
   hasNewProgress = false
   readonly #options: AttemptOptions
@@ -106,6 +107,10 @@ export class WorkflowAttempt implements WorkAttempt {
   readonly #retrier: WriteRetrier
   readonly #start = Promise.withResolvers<void>()
   readonly #wakeup = new Wakeup()
+  readonly #progress = new RunProgress((progress) => {
+    this.lease = { ...this.lease, progress }
+    this.hasNewProgress = true
+  })
   /** A monotonic time after the claim. */
   readonly #receivedMs: number
   readonly #inFlight = new Map<StepAttempt, Promise<void>>()
@@ -114,6 +119,8 @@ export class WorkflowAttempt implements WorkAttempt {
   #journal = toJournal(null, null)
   #replay: Replay | undefined
   #inbox = NO_REQUESTS
+  /** True if the inbox is read again before the next plan outside a transaction. */
+  #isInboxStale = false
   #quietSteps: ReadonlySet<string> = new Set()
   #proposeAtMs: number | undefined
   #commits: number
@@ -144,7 +151,16 @@ export class WorkflowAttempt implements WorkAttempt {
     this.started = this.#start.promise
     this.#commits = claimed.commits
     this.#receivedMs = world.clock.monotonicMs()
-    this.#source = { service, workflow, runId, principal: context.principal, input, version }
+    const progress = this.#progress
+    this.#source = {
+      service,
+      workflow,
+      runId,
+      principal: context.principal,
+      input,
+      version,
+      progress,
+    }
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(serviceContext, runId)
     const output = new OutputWriter({
@@ -159,13 +175,28 @@ export class WorkflowAttempt implements WorkAttempt {
     const start = claimed.parent === null ? enqueuedAtMs : claimed.idempotencyKey
     const keyOf = (step: string): string =>
       deriveKey(workflow.name, runId, start, this.#journal.header.cycle, step)
-    this.#environment = { serviceContext, calls, workflowName: workflow.name, output, keyOf }
+    this.#environment = {
+      serviceContext,
+      calls,
+      workflowName: workflow.name,
+      output,
+      progress,
+      keyOf,
+    }
   }
 
   interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
     if (reason === 'handover') this.#retrier.giveUpSoon()
     if (reason !== 'unconfirmed') this.#stop ??= reason === 'handover' ? reason : 'lost'
+    // Reading the inbox ends an attempt that no longer has its run.
+    this.#isInboxStale ||= this.#stop === 'lost'
     for (const step of this.#inFlight.keys()) step.runner.interrupt(reason)
+    this.#wakeup.signal()
+  }
+
+  onWakes(wakes: number): void {
+    if (wakes === this.#inbox.wakes) return
+    this.#isInboxStale = true
     this.#wakeup.signal()
   }
 
@@ -189,14 +220,17 @@ export class WorkflowAttempt implements WorkAttempt {
     const { serviceContext, claimed, claimedMs } = this.#options
     // After a pause, another worker may already have the run.
     if (this.#receivedMs - claimedMs >= unconfirmedMsMax(serviceContext)) throw new LeaseLost()
-    this.#journal = await this.#retrier.persist(() =>
-      readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
-    )
+    this.#journal =
+      this.#runtime.journals.take(claimed) ??
+      (await this.#retrier.persist(() =>
+        readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
+      ))
     if (claimed.wakes > 0) await this.#refresh()
     recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord)
     this.#unreported = this.#journal.notices
     let saved = await this.#save()
     const { awaitCommits } = serviceContext.database
+    let committed: Prepared | undefined
     while (saved.next.kind === 'continue') {
       // A step can follow from an event or a child's result that has arrived since the claim.
       if (awaitCommits !== undefined && saved.actions.length > 0)
@@ -206,13 +240,17 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#hasActed = true
       this.#start.resolve()
       const transaction = saved.actions.find(isTransactional)
-      let committed: Prepared | undefined
+      // Each transaction plans the next one, so a series of them has to be interrupted for the run to see an event.
+      const mustRefresh = committed !== undefined && this.#isInboxStale
+      committed = undefined
       if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
-      else if (transaction !== undefined) committed = await this.#transact(transaction)
-      else await this.#waitForChange(saved.next.wakeAtMs)
+      else if (transaction === undefined) await this.#waitForChange(saved.next.wakeAtMs)
+      else if (!mustRefresh) committed = await this.#transact(transaction)
       saved = committed ?? (await this.#save())
     }
-    const status = saved.save.row.next_status
+    const { id, checkpoint, next_status: status } = saved.save.row
+    if (saved.next.kind === 'yield')
+      this.#runtime.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
     if (status === 'completed') this.#runtime.onEnded(claimed.id)
     return {
       status,
@@ -320,6 +358,7 @@ export class WorkflowAttempt implements WorkAttempt {
   async #prepare(recordTransaction?: (journal: Journal) => void): Promise<Prepared> {
     const { serviceContext, claimed, job } = this.#options
     const { workflow } = this.#source
+    this.#progress.beginPlan()
     const replay = this.#replay ?? (await Replay.of(this.#source, this.#journal))
     this.#replay = undefined
     const journal = this.#journal.copy()
@@ -327,7 +366,10 @@ export class WorkflowAttempt implements WorkAttempt {
     for (const each of this.#ended) recordOutcome(journal, each)
     recordTransaction?.(journal)
     const isTurnOver =
-      this.#hasActed && this.#inFlight.size === 0 && this.#nowMs - this.#receivedMs >= TURN_MS
+      this.#hasActed &&
+      this.#inFlight.size === 0 &&
+      this.#nowMs - this.#receivedMs >= TURN_MS &&
+      this.#options.shouldYield()
     const isStopping = this.#stop !== undefined || serviceContext.shutdown?.deadline !== undefined
     const now = this.#now()
     const planned = await plan(journal, replay, {
@@ -348,7 +390,7 @@ export class WorkflowAttempt implements WorkAttempt {
     )
     const save = toSave(journal, {
       ...planned,
-      lease: this.lease,
+      lease: { ...this.lease, progress: this.#progress.toSave },
       commits: this.#commits,
       job,
       inbox: this.#inbox,
@@ -361,6 +403,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   /** Plans and saves the next round, again if the run was canceled or woken meanwhile. */
   async #save(): Promise<Prepared> {
+    if (this.#isInboxStale) await this.#refresh()
     for (;;) {
       if (this.#stop !== undefined && this.#hasAbandonedStep) throw new LeaseLost()
       const prepared = await this.#prepare()
@@ -395,6 +438,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const { journal, replay, recorded } = prepared
     const { events } = this.#inbox
     this.#commits += commits
+    this.#progress.acceptPlan(commits > 0)
     this.#journal = journal
     this.#replay = replay
     this.#ended.splice(0, recorded)
@@ -413,6 +457,7 @@ export class WorkflowAttempt implements WorkAttempt {
   async #refresh(): Promise<boolean> {
     const { database } = this.#options.serviceContext
     const known = this.#inbox
+    this.#isInboxStale = false
     const found = await this.#retrier.persist(() =>
       readInbox(database, this.lease, this.#commits, known),
     )
@@ -424,13 +469,15 @@ export class WorkflowAttempt implements WorkAttempt {
     return true
   }
 
-  /** Waits until an action ends or a timer is due, or else looks for events and a cancellation. */
+  /** Waits until an action ends, a timer is due, or the heartbeat reports that the run has been woken. */
   async #waitForChange(wakeAtMs: number): Promise<void> {
     const { timers } = this.#options.serviceContext.world
-    const untilMs = this.#nowMs + Math.min(POLL_MS, Math.max(1, wakeAtMs - this.#now().earliestMs))
-    while (this.#ended.length === 0 && this.#nowMs < untilMs)
+    const untilMs =
+      this.#nowMs + Math.min(REPLAN_MS, Math.max(1, wakeAtMs - this.#now().earliestMs))
+    while (this.#ended.length === 0 && !this.#isInboxStale && this.#nowMs < untilMs)
       await this.#wakeup.wait(timers, Math.ceil(untilMs - this.#nowMs))
-    if (this.#ended.length === 0) await this.#refresh()
+    // An event that has arrived since the last heartbeat precedes the timer.
+    this.#isInboxStale ||= wakeAtMs <= this.#now().latestMs
   }
 
   #launch(action: Action): void {
@@ -543,8 +590,14 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     assert('work' in request, 'the planner ends timers itself')
     const endings = new Endings()
+    const progress = this.#progress.reportFromStep
     // The functions were declared for this workflow's contract and database.
-    const own = { ...context, ...endings.context, ...(isCompensation && { output }) } as never
+    const own = {
+      ...context,
+      ...endings.context,
+      progress,
+      ...(isCompensation && { output }),
+    } as never
     const returned = endings.accept(
       await runAsCaller(request, () =>
         isCompensation ? request.compensate?.(own) : request.work(own),

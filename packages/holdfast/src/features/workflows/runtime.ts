@@ -25,6 +25,7 @@ import {
   type WithWorkflow,
 } from './client.ts'
 import { GroupCommit } from './group-commit.ts'
+import { JournalCache } from './journal-cache.ts'
 import { workflowValues } from './values.ts'
 
 /** The growing interval at which `wait` polls, which is how it notices a run that ends in another process. */
@@ -48,6 +49,7 @@ export function workflowRuntimeOf(context: ServiceContext): WorkflowRuntime {
 export class WorkflowRuntime {
   readonly jobs: JobRuntime
   readonly groupCommit: GroupCommit
+  readonly journals: JournalCache = new JournalCache()
   /** Called when this process has written to a run's output stream or has ended the run. */
   onOutput: (id: string) => void = () => {}
   /** The waits in progress. Each belongs to a request in flight. */

@@ -22,6 +22,7 @@ import type { WorkflowScope } from '../../telemetry/index.ts'
 import { deriveKey } from '../jobs/index.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
+import type { RunProgress } from './progress.ts'
 import { type CallRequest, type FunctionRequest, runAsCaller } from './requests.ts'
 import { attemptOf } from './states.ts'
 import { decodeResult, describeProblem, encodeResult } from './values.ts'
@@ -32,6 +33,7 @@ export interface StepEnvironment {
   readonly calls: Pick<CallFactory, 'bind'>
   readonly workflowName: string
   readonly output: OutputWriter
+  readonly progress: RunProgress
   /** Returns the key of a step in the current cycle (A2). */
   readonly keyOf: (step: string) => string
 }
@@ -123,6 +125,7 @@ export class StepAttempt {
       idempotencyKey,
       attempt: attemptOf(entry),
       write: stream.write,
+      progress: this.#environment.progress.reportFromStep,
       ...(isCompensation && { output, stepKey }),
     }
     const keys = { scope: `workflow:${workflowName}`, id: idempotencyKey }

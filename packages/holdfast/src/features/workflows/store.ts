@@ -44,6 +44,8 @@ interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
   readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
   readonly wake_ms: number | undefined
   readonly priority: number
+  /** JSON text. Without it, the stored progress is kept. */
+  readonly progress: string | undefined
   /** True if a step or a compensation has completed, which resets the count of crashes. */
   readonly has_advanced: boolean
   readonly error: string | undefined
@@ -71,6 +73,7 @@ const TYPES: Readonly<Record<keyof Row, string>> = {
   next_status: 'text',
   wake_ms: 'float8',
   priority: 'int',
+  progress: 'text',
   has_advanced: 'boolean',
   error: 'text',
   error_code: 'text',
@@ -184,7 +187,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
  * continues before its account's new runs start. A run with a failing step, or with a new cycle, gets no such
  * priority.
  */
-function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
+function queueColumns(journal: Journal, { next, parked, job, lease }: SaveOptions) {
   const hasEnded = next.kind === 'finish' || next.kind === 'again'
   const [failing] = hasEnded
     ? []
@@ -192,6 +195,7 @@ function queueColumns(journal: Journal, { next, parked, job }: SaveOptions) {
   const columns = {
     wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : undefined,
     priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
+    progress: lease.progress ?? undefined,
     has_advanced: journal.notices.some(({ change }) =>
       ['step-completed', 'step-compensated'].includes(change),
     ),
@@ -297,6 +301,7 @@ function assignmentsSql(given: Given, status?: Row['next_status']): string {
     commits = ${given('commits')} + 1,
     error = ${given('error')},
     failures = ${given('failures')},
+    progress = coalesce(${given('progress')}::jsonb, job.progress),
     retrying_since = ${atMs(given('since_ms'))},
     setback_at = case when ${given('since_ms')} is not null then now() end,
     ${own.map((each) => each.join(' = ')).join(', ')}`

@@ -34,7 +34,7 @@ export const JOB_STATUSES = [
  */
 export type JobStatus = (typeof JOB_STATUSES)[number]
 
-/** How far a job has come, in units of its own choice. */
+/** How far a job or a run has come, in units of its own choice. */
 export interface JobProgress {
   readonly done: number
   readonly total?: number | undefined

@@ -2,7 +2,7 @@
  * The `workflows` object of a handler's context, which starts, reads, awaits and cancels runs.
  */
 import type { Duration } from '../../base/time/index.ts'
-import type { ListOptions } from '../jobs/job-client.ts'
+import type { JobProgress, ListOptions } from '../jobs/job-client.ts'
 
 /** Identifies a declared workflow, and carries the types of its input, result, events and output. */
 export interface WorkflowReference<
@@ -61,8 +61,10 @@ export interface WorkflowSnapshot<Result> {
   readonly status: WorkflowStatus
   /** The ID of the principal who started the run. Check it before you show the run to a user. */
   readonly startedBy: string | undefined
-  /** The names of up to ten steps that the run is at. It is empty until the run first saves its progress. */
+  /** The names of up to ten steps that the run is at. It is empty until the run is first saved. */
   readonly steps: readonly string[]
+  /** What the run has last passed to `progress`. */
+  readonly progress: JobProgress | undefined
   /** What the function has returned, if the status is `completed`. */
   readonly result: Result | undefined
   /** Set if the status is `compensating`, `compensated` or `failed`. */

@@ -6,7 +6,7 @@ import type { Delay, Duration } from '../../base/time/index.ts'
 import type { CallerInput, CallerOutput, Contract } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
-import type { JobReference } from '../jobs/job-client.ts'
+import type { JobProgress, JobReference } from '../jobs/job-client.ts'
 import type { PrincipalContext, PrincipalOf } from '../principal.ts'
 import type { Schema } from '../schema.ts'
 import type { Stored } from '../stored.ts'
@@ -23,9 +23,18 @@ export interface PivotIsNeverCompensated {
   readonly '~rule': 'PivotIsNeverCompensated'
 }
 
+/** What the function, its steps and its transactions have for telling readers how far the run has come. */
+interface ProgressContext {
+  /**
+   * Reports the run's progress, which readers see within about a second. It is not a step, and a replay does not
+   * report it again. @throws HF_WORKFLOW_INVALID
+   */
+  readonly progress: (progress: JobProgress) => void
+}
+
 /** What the function of a `step` receives. It holds no transaction. */
 export interface StepContext<C extends Contract, Tx, Chunk = never>
-  extends BasePrepareContext<Tx>, PrincipalContext<C>, EndingContext {
+  extends BasePrepareContext<Tx>, PrincipalContext<C>, EndingContext, ProgressContext {
   /** A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to an SDK. */
   readonly idempotencyKey: string
   /**
@@ -162,7 +171,7 @@ export interface WorkflowSteps<
   Input = never,
   Events = unknown,
   Chunk = never,
-> {
+> extends ProgressContext {
   /** The ID of the run. */
   readonly id: string
   /** The user who started the run, as they were at that time, or `undefined` if no user did. */
@@ -189,10 +198,12 @@ export interface WorkflowSteps<
   transaction<T>(
     name: string,
     work: (
-      context: TransactionContext<C, Tx> & EndingContext,
+      context: TransactionContext<C, Tx> & EndingContext & ProgressContext,
     ) => T | AttemptEnding | PromiseLike<T | AttemptEnding>,
     options?: StepOptions<
-      TransactionContext<C, Tx> & EndingContext & { readonly output: Stored<NoInfer<T>> },
+      TransactionContext<C, Tx> &
+        EndingContext &
+        ProgressContext & { readonly output: Stored<NoInfer<T>> },
       Stored<NoInfer<T>>
     >,
   ): Promise<Stored<T>>
@@ -240,7 +251,8 @@ export interface WorkflowSteps<
   ): Promise<{ readonly completed: number; readonly failed: number }>
   /**
    * Ends the cycle, and runs the function again with this input, an empty journal, new keys and a new timeout.
-   * The cycle that has ended is never compensated. Each lasts at least a second. Write `return w.again(input)`.
+   * The cycle that has ended is never compensated. Each lasts at least a second, unless it takes an event.
+   * Write `return w.again(input)`.
    */
   again(input: Input): Promise<never>
   /** Throws, and compensates the run even if the error is caught. Inside a transaction, it rolls that back. */

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { JournalCache } from './journal-cache.ts'
+import { toJournal } from './stored-journal.ts'
+
+const saved = { id: 'a', commits: 3, checkpoint: '{"cycle":0,"hasArchive":true}' }
+
+const journalOf = (output: string) =>
+  toJournal(
+    saved.checkpoint,
+    JSON.stringify([{ name: 'ask', kind: 'step', position: 0, startedAtMs: 0, output }]),
+  )
+
+test('a journal is returned only if its row has not changed', () => {
+  const cache = new JournalCache()
+  const sizes = [{}, { commits: 4 }, { checkpoint: '{"cycle":1}' }].map((change) => {
+    cache.keep(saved, journalOf('1'))
+    return cache.take({ ...saved, ...change })?.size
+  })
+
+  assert.deepEqual(sizes, [1, undefined, undefined])
+})
+
+test('a full cache drops its oldest journal', () => {
+  const cache = new JournalCache()
+  const journal = journalOf('1'.repeat(12 * 1024 * 1024))
+  const all = ['a', 'b', 'c'].map((id) => ({ id, commits: 3, checkpoint: saved.checkpoint }))
+  for (const each of all) cache.keep(each, journal)
+
+  assert.deepEqual(
+    all.map((each) => cache.take(each)?.size),
+    [undefined, 1, 1],
+  )
+})

@@ -1,0 +1,44 @@
+/**
+ * Tests when a run continues without a delay.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { workflow } from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { z } from 'zod'
+
+test('a cycle that has taken an event is followed at once, and any other after a second', async () => {
+  const entity = workflow({
+    name: 'entity',
+    input: z.int(),
+    id: () => 'a',
+    events: { added: z.object({}) },
+    async run(w, cycles) {
+      w.progress({ done: cycles })
+      await w.wait('next', 'added', { timeout: '1ms' })
+      return w.again(cycles + 1)
+    },
+  })
+  await using app = await startTestSystem({ workflows: [entity] })
+  for (let n = 0; n < 10; n += 1) await app.workflows.send(entity, 'a', 'added', {})
+  await app.workflows.start(entity, 0)
+  await app.advance('900ms')
+
+  assert.deepEqual((await app.workflows.get(entity, 'a'))?.progress, { done: 10 })
+})
+
+test('a sleep with a negative duration ends at once', async () => {
+  const late = workflow({
+    name: 'late',
+    id: (id: string) => id,
+    async run(w) {
+      await w.sleep('text', '-5s')
+      await w.sleep('number', -5_000)
+    },
+  })
+  await using app = await startTestSystem({ workflows: [late] })
+  await app.workflows.start(late, 'a')
+  await app.advance('1s')
+
+  assert.equal((await app.workflows.get(late, 'a'))?.status, 'completed')
+})
