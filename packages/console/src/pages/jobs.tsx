@@ -13,6 +13,7 @@ import { Loaded } from '../components/loaded.tsx'
 import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { Pager } from '../components/pager.tsx'
+import { Progress } from '../components/progress.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { CopyButton, RelativeTime, ServiceName, TraceLink } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration, NONE } from '../format.ts'
@@ -170,16 +171,7 @@ function Details({ job }: { job: JobSummary }) {
   const { service, status, progress, error, failures, parent, dueAtMs } = job
   return (
     <>
-      {progress !== null && (
-        <div class="row wraps">
-          {progress.total !== undefined && (
-            <progress aria-label="Progress" value={progress.done} max={progress.total} />
-          )}
-          {formatCount(progress.done)}
-          {progress.total !== undefined && ` of ${formatCount(progress.total)}`}
-          <span class="muted">{progress.message}</span>
-        </div>
-      )}
+      {progress !== null && <Progress progress={progress} />}
       {error !== null && <div class="text-bad">{error}</div>}
       {failures > 0 && <div class="muted">{countOf(failures, 'failed attempt')}</div>}
       {job.stuckSinceMs !== null && (

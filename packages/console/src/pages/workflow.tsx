@@ -5,6 +5,7 @@ import type { WorkflowDetails } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { Loaded } from '../components/loaded.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
+import { Progress } from '../components/progress.tsx'
 import { Json, RelativeTime, ServiceName, Time, TraceLink } from '../components/values.tsx'
 import { NONE } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
@@ -48,12 +49,13 @@ export function WorkflowPage() {
 }
 
 function Summary({ workflow }: { workflow: WorkflowDetails }) {
-  const { service, parent } = workflow
+  const { service, parent, progress } = workflow
   const traces = workflow.traceIds.map((traceId) => <TraceLink key={traceId} traceId={traceId} />)
   const facts = {
     Service: <ServiceName name={service} />,
     Started: <RelativeTime atMs={workflow.startedAtMs} />,
     Due: <RelativeTime atMs={workflow.wakeAtMs} />,
+    ...(progress && { Progress: <Progress progress={progress} /> }),
     ...(parent && {
       Parent: (
         <a href={pageUrl('workflow', { service, ...parent })}>

@@ -10,6 +10,7 @@ import { Loaded } from '../components/loaded.tsx'
 import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { Pager } from '../components/pager.tsx'
+import { Progress } from '../components/progress.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { RelativeTime, ServiceName } from '../components/values.tsx'
 import { countOf } from '../format.ts'
@@ -41,9 +42,10 @@ const COLUMNS: readonly Column<WorkflowSummary>[] = [
   { title: 'Service', width: 110, cell: ({ service }) => <ServiceName name={service} /> },
   {
     title: 'Current step and last error',
-    cell: ({ steps, error }) => (
+    cell: ({ steps, progress, error }) => (
       <>
         {steps.join(', ')} <span class="text-bad">{error?.replace(/^.*?(HF_\w+):.*/s, '$1')}</span>
+        {progress && <Progress progress={progress} />}
       </>
     ),
   },

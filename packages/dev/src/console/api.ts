@@ -541,7 +541,7 @@ export interface WorkflowQuery extends Paging {
 export type WorkflowSummary = WorkflowRef &
   Pick<
     Results['workflows.list'][number],
-    'status' | 'steps' | 'error' | 'stuckReason' | 'startedAtMs' | 'wakeAtMs'
+    'status' | 'steps' | 'progress' | 'error' | 'stuckReason' | 'startedAtMs' | 'wakeAtMs'
   >
 
 /** A run with its timeline and its audit entries. */

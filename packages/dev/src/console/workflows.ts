@@ -54,8 +54,18 @@ function summarize(
   service: string,
   run: OperationResults['workflows.list'][number],
 ): WorkflowSummary {
-  const { name, id, status, steps, error, stuckReason, startedAtMs, wakeAtMs } = run
-  return { service, name, id, status, steps, error, stuckReason, startedAtMs, wakeAtMs }
+  const {
+    name,
+    id,
+    status,
+    steps,
+    progress = null,
+    error,
+    stuckReason,
+    startedAtMs,
+    wakeAtMs,
+  } = run
+  return { service, name, id, status, steps, progress, error, stuckReason, startedAtMs, wakeAtMs }
 }
 
 /** Returns one run with the steps of its current cycle. */
