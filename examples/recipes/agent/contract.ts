@@ -33,6 +33,12 @@ export const agent = contract(
       refuses,
       http: { route: 'GET /tasks/:id', errorStatus },
     }),
+    status: query({
+      input: Id,
+      output: z.object({ status: z.string(), turns: z.int() }),
+      refuses,
+      http: { route: 'GET /tasks/:id/status', errorStatus },
+    }),
     decide: command({
       input: Id.extend(Decision.shape),
       refuses,

@@ -12,7 +12,12 @@ const agentService = service(agent, database, {
   dependencies: [model],
   workflows: [task],
   authenticate: jwt(),
-  authorize: { start: 'authenticated', watch: 'authenticated', decide: 'authenticated' },
+  authorize: {
+    start: 'authenticated',
+    watch: 'authenticated',
+    status: 'authenticated',
+    decide: 'authenticated',
+  },
   handlers: {
     async start({ workflows, input }) {
       await workflows.start(task, input)
@@ -22,6 +27,11 @@ const agentService = service(agent, database, {
       const run = await workflows.get(task, input.id)
       if (run?.startedBy !== requirePrincipal(principal).id) return refuse.notFound({})
       return watchWorkflow(task, input.id)
+    },
+    async status({ workflows, input, principal, refuse }) {
+      const run = await workflows.get(task, input.id)
+      if (run?.startedBy !== requirePrincipal(principal).id) return refuse.notFound({})
+      return { status: run.status, turns: run.progress?.done ?? 0 }
     },
     async decide({ workflows, input: { id, ...decision }, principal, refuse }) {
       const run = await workflows.get(task, id)

@@ -17,6 +17,7 @@ export const task = workflow(agent, database, {
         if (reply.action !== undefined) write({ turn, action: reply.action })
         return reply
       })
+      w.progress({ done: turn })
       if (action === undefined) return text
       const decision = await w.wait(`decide:${turn}`, 'decision', {
         timeout: '3d',
