@@ -62,3 +62,24 @@ test('an event reaches a run in a series of short steps', async () => {
   await rig.time.advance(250, 5)
   assert.equal((await rig.workflows.get(loop, 'a'))?.status, 'completed')
 })
+
+test('a hold that was accepted since the last heartbeat still precedes a pivot', async () => {
+  await using rig = await openVirtualWorker()
+  const payout = workflow({
+    ...task,
+    events: { hold: z.object({}) },
+    async run(w) {
+      const pay = w
+        .step('check', () => rig.time.sleep(100))
+        .then(() => w.step('pay', () => 'paid', { pivot: true }))
+      return Promise.race([pay, w.wait('hold', 'hold', { timeout: '1h' }).then(() => 'held')])
+    },
+  })
+  await rig.start(payout)
+  await rig.workflows.start(payout, 'a')
+  await rig.time.notify()
+
+  await rig.workflows.send(payout, 'a', 'hold', {})
+  await rig.time.advance(100)
+  assert.equal((await rig.workflows.get(payout, 'a'))?.result, 'held')
+})

@@ -135,8 +135,8 @@ export interface Plan {
   /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
   readonly actions: readonly Action[]
   /**
-   * True if the plan lets a wait or the run time out. It must then not be saved if an event has arrived
-   * meanwhile.
+   * True if the plan lets a wait or the run time out, or starts a pivot beside a wait. It must then not be saved
+   * if an event has arrived meanwhile.
    */
   readonly dependsOnEvents: boolean
   /** True if the run's timeout has passed while steps were left. */
@@ -779,6 +779,15 @@ class Planner {
   async #start(request: Request): Promise<void> {
     const known = this.#journal.get(request.name)
     if ((known !== undefined && !needsOutcome(known)) || !this.#mayAttempt(request, known)) return
+    // An open wait can stand for a hold, so it sees every event that has been accepted before a pivot starts.
+    if (
+      request.isPivot &&
+      request.kind !== 'transaction' &&
+      this.#open.some(({ kind }) => kind === 'wait')
+    ) {
+      if (this.#circumstances.isInTransaction) return
+      this.#dependsOnEvents = true
+    }
     let entry = known ?? this.#create(request)
     // The entry is fixed once the step may have had an effect, or was refused. Until then it is rebuilt for
     // each attempt, so that a corrected release can still change the step.

@@ -276,6 +276,7 @@ export class Replay {
    */
   async pretend(names: readonly string[], error?: Error): Promise<readonly string[]> {
     const known = this.requests.size
+    this.#isReplaying = true
     this.#isRunning = true
     for (const promise of names.map((name) => this.#promises.get(name)))
       if (error === undefined) promise?.outcome.resolve(undefined)
