@@ -4,6 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
+import { NEW_TASK } from '../../../packages/holdfast/src/features/workflows/states.ts'
+import { writeEntry } from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
+import { isFull } from '../../support/level.ts'
 import { begin, type PlannedRun, type Run } from './planner-rig.ts'
 import { rooms, undoable } from './rig.ts'
 
@@ -52,11 +55,20 @@ for (const [change, before, after, expected] of [
   ['makes a step behind the pivot', 'a w', 'a! w', /has changed whether it is the pivot/],
   ['keeps an added step', 'a +x w b', 'a +x w b', 'b'],
   ['keeps a step removed', 'a -x w b', 'a -x w b', 'b'],
-  ['rolls back a step that was added with `since`', 'a +x w', 'a w', /has the step 'since x'/],
+  ['rolls back a step that was added with `since`', 'a +x w', 'a w', /has the step 'x'/],
+  ['removes the `since` of an added step', 'a +x w b', 'a x w b', 'b'],
+  ['removes the `since` of a removed step', 'a -x w b', 'a w b', 'b'],
+  ['guards six adjacent removals afterward', 'w z', '-a -b -c -d -e -f w z', 'z'],
+  [
+    'adds an unguarded step among many conditions',
+    'w',
+    '+a -b +c -d +e -f +g -h +i x w',
+    /has the step 'w'/,
+  ],
 ] as const) {
   test(`a release that ${change} ${typeof expected === 'string' ? 'continues' : 'parks'} a run`, async () => {
     const run = await beginWaiting(parse(before))
-    const stored = JSON.stringify(run.journal.entries)
+    const stored = run.journal.entries.map(writeEntry)
 
     await run.deploy(parse(after))
 
@@ -67,9 +79,88 @@ for (const [change, before, after, expected] of [
     assert.match(run.parkedReason, expected)
     run.cancelReason = 'canceled'
     assert.deepEqual([await run.claim(), run.failure], [[], undefined])
-    assert.equal(JSON.stringify(run.journal.entries), stored)
+    assert.deepEqual(run.journal.entries.map(writeEntry), stored)
   })
 }
+
+/** How a release has an optional step: not at all, always, added with `since`, or removed with `since`. */
+const FORMS = ['without', 'with', 'added', 'removed'] as const
+
+/** Returns a loop with the optional steps `x` and `y`. Where `x` is missing, it has been moved behind the payment. */
+function looping(forms: Readonly<Record<'x' | 'y', (typeof FORMS)[number]>>): Run {
+  return async (w) => {
+    const has = (name: 'x' | 'y', form = forms[name]): boolean =>
+      form.startsWith('with') ? form === 'with' : w.since(`${form} ${name}`) === (form === 'added')
+    for (const round of [1, 2]) {
+      if (has('x')) await w.transaction(`x:${round}`, nothing)
+      if (has('y')) await w.transaction(`y:${round}`, nothing)
+      await w.transaction(`pay:${round}`, nothing)
+      if (!has('x')) await w.transaction(`late-x:${round}`, nothing)
+    }
+  }
+}
+
+test('after any two releases, one with `since` finishes the run, and neither repeats nor skips a step', async () => {
+  const releases = FORMS.flatMap((x) => FORMS.map((y) => ({ x, y })))
+  const repairs = releases.filter(({ x, y }) => !`${x}${y}`.includes('with'))
+  const histories = releases.flatMap((first) =>
+    releases.flatMap((second) => repairs.map((repair) => ({ first, second, repair }))),
+  )
+  let parked = 0
+  const chosen = histories.filter((_, index) => isFull || index % 13 === 0)
+  for (const { first, second, repair } of chosen)
+    for (const count of [0, 1, 3]) {
+      const run = await begin(looping(first))
+      const performed: string[] = []
+      const advance = async (steps: number): Promise<void> => {
+        for (let done = 0; done < steps && run.actions.length > 0; done += 1) {
+          performed.push(...run.actions)
+          await run.end('ok')
+        }
+      }
+      await advance(count)
+      await run.deploy(looping(second))
+      if (run.parkedReason !== '') parked += 1
+      await advance(2)
+      await run.deploy(looping(repair))
+      await advance(6)
+
+      const history = JSON.stringify({ first, count, second, repair, performed })
+      assert.ok(run.isFinished, history)
+      assert.match(
+        performed
+          .map((name) => name.replace('late-', ''))
+          .toSorted()
+          .join(' '),
+        /^pay:1 pay:2 x:1 x:2( y:1 y:2)?$/,
+        history,
+      )
+    }
+  assert.ok(parked > 0)
+})
+
+const notifying =
+  (nameOf: (w: Parameters<Run>[0]) => string): Run =>
+  async (w) => {
+    const name = nameOf(w)
+    await w.transaction('pay', nothing, { pivot: true })
+    try {
+      await w.call('ship', rooms.reserve, { item: 'a' }, { compensate: false })
+    } finally {
+      await w.step(name, nothing)
+    }
+  }
+
+test('a run that is taken back to a failed step does not repeat a later one under its other name', async () => {
+  const run = await begin(notifying(() => 'mail'))
+  for (const outcome of ['ok', 'refused', 'ok'] as const) await run.end(outcome)
+  const ship = run.journal.get('ship') ?? assert.fail()
+  run.journal.set({ ...ship, step: NEW_TASK })
+
+  await run.deploy(notifying((w) => (w.since('rename') ? 'mail' : 'fax')))
+
+  assert.deepEqual([await run.succeed(), run.isFinished], [['ship'], true])
+})
 
 test('a release that swaps steps behind a run sends nothing for it', async () => {
   const run = await beginWaiting(parse('a b w'))

@@ -177,7 +177,10 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
     await rig.untilWaiting('t1', 'review')
     const unfit = await cli(rig, 'check')
     assert.equal(unfit.code, 1)
-    assert.match(unfit.out, /^trips:trip {2}t1\n.*not in the service's `workflows`\nChecked 1 run/)
+    assert.match(
+      unfit.out,
+      /^trips:trip {2}t1\n.*not in the service's `workflows`.*storedName: 'trip'`\nChecked 1 run/,
+    )
     const doctor = await runCli(['doctor', '--json', 'test/features/workflows/release'], {
       DATABASE_URL_TRIPS: rig.url ?? '',
     })

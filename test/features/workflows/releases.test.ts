@@ -28,7 +28,6 @@ const step = (w: Steps, name: string, label: string) =>
   w.transaction(name, ({ tx }) => log(tx, `${w.id} ${name} ${label}`), { compensate: () => {} })
 const wait = (w: Steps) => w.wait('wait', 'approved', { timeout: '1h' })
 
-/** A release is recognized by the text of `run`, so each has its own function. */
 function release(run: (w: Steps) => Promise<unknown>, options: object = {}) {
   return workflow(trips, database, {
     ...defaults,
@@ -106,8 +105,8 @@ describe('releases', { concurrency: 4 }, () => {
       write: ({ message }) => void warnings.push(message),
     }
 
-    const { uncheckedSteps } = await checkRuns(rig.trips, context.service, false)
-    await rig.trips.query(`update hf.workflow_release set hash = 'another'`)
+    const { uncheckedSteps } = await checkRuns(rig.trips, context.service)
+    await rig.trips.query(`update hf.workflow_start set source = 'another'`)
     await admitRelease({ ...context, logs })
     await admitRelease({ ...context, logs })
 
@@ -187,10 +186,7 @@ describe('releases', { concurrency: 4 }, () => {
     await second.drain()
 
     const rollback = await rig.addInstance([first])
-    assert.match(
-      await untilStuck(rig, 't2'),
-      /cannot continue the run. The run has the step 'since add-new'/,
-    )
+    assert.match(await untilStuck(rig, 't2'), /cannot continue the run. The run has the step 'new'/)
     await rollback.drain()
     await (await rig.addInstance([first])).drain()
 

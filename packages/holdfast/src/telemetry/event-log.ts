@@ -119,6 +119,7 @@ function levelOf(event: TelemetryEvent): LogLevel {
   if (event.type === 'call.completed' && isOverrideText(event.code ?? '')) return 'debug'
   if (isDelay(event)) return isIntendedDelay(event) ? 'debug' : 'warn'
   if (event.type === 'call.completed') return event.code === undefined ? 'debug' : 'warn'
+  if (event.type === 'workflow' && event.mayBeDeploying === true) return 'warn'
   if (event.type === 'workflow') return WORKFLOW_LEVELS[event.change] ?? 'debug'
   if (event.type === 'job') return JOB_LEVELS[event.change] ?? 'debug'
   return LEVELS[event.type] ?? 'info'

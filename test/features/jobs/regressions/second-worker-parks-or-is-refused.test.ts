@@ -46,8 +46,9 @@ test('workers with other names or an older version start, and leave the run and 
   const before = await queryOnce(url, 'table hf.job')
   await queryOnce(
     url,
-    `insert into hf.workflow_release select n, '{report}' from generate_series(1, 100) as n`,
+    `insert into hf.workflow_start select 'workflow:report', n, n, null, '[]' from generate_series(1, 1100) as n`,
   )
+  await queryOnce(url, `update hf.workflow_start set started_at = started_at - interval '8 days'`)
 
   await start({ workflows: [declare('report')] })
   await start({ jobs: [sendReceipt] })
@@ -55,13 +56,10 @@ test('workers with other names or an older version start, and leave the run and 
 
   assert.deepEqual(await queryOnce(url, 'table hf.job'), before)
   assert.deepEqual(
-    await queryOnce(
-      url,
-      'select workflows, count(*)::int from hf.workflow_release group by 1 order by 1',
-    ),
+    await queryOnce(url, 'select name, count(*)::int from hf.workflow_start group by 1 order by 1'),
     [
-      { workflows: ['report'], count: 100 },
-      { workflows: ['trial'], count: 2 },
+      { name: 'workflow:report', count: 1_001 },
+      { name: 'workflow:trial', count: 2 },
     ],
   )
 })

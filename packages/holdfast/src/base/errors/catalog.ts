@@ -655,7 +655,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'this release cannot continue runs that have not ended',
-    fix: '`holdfast workflows check` lists them. Guard the change with `w.since`, or declare the new code under a new name and keep the old workflow until they have ended, or cancel them.',
+    fix: '`holdfast workflows check` lists them. Guard a change to the steps with `w.since`, and give a changed input a `version` and an `upcast`. Or let those runs end first.',
   },
   HF_DECLARATION_INVALID: {
     effect: 'none',

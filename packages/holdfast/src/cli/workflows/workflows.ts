@@ -211,25 +211,29 @@ export async function runAbandon(
     )
 }
 
-/** Replays the unfinished runs with the code in `folder`. Exits with 1 if one does not fit. */
+/** Replays the unfinished runs with the code in `folder`. Exits with 1 if it would park one. */
 export async function runCheck(folder: string, options: SelectionOptions): Promise<void> {
   const checks = await runOnEachService(await loadSystem(folder), 'workflows.check')
-  const sum = (field: 'checked' | 'unfitCount'): number =>
+  const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
     checks.reduce((total, { result }) => total + result[field], 0)
-  const [checked, unfitCount] = [sum('checked'), sum('unfitCount')]
+  const [checked, unfitCount, parkedCount] = [sum('checked'), sum('unfitCount'), sum('parkedCount')]
   const unfit = checks.flatMap(({ service, result }) =>
     result.unfit.map((each) => Object.assign({ service: service.name }, each)),
   )
   const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
   const otherWorkflows = checks.flatMap(({ result }) => result.otherWorkflows)
   if (unfitCount > 0) process.exitCode = 1
-  if (options.json) return printJson({ checked, unfitCount, unfit, uncheckedSteps, otherWorkflows })
+  if (options.json)
+    return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps, otherWorkflows })
   for (const each of unfit)
     print(
       `${formatTitle(each)}${each.isParked ? '  already parked' : ''}\n    ${escapeText(each.problem)}`,
     )
-  const verdict = unfitCount === 0 ? 'can continue all' : `cannot continue ${unfitCount}`
+  const total = unfitCount + parkedCount
+  const verdict = total === 0 ? 'can continue all' : `cannot continue ${total}`
   print(`Checked ${plural(checked, 'run')}. This code ${verdict} of them.`)
+  if (parkedCount > 0)
+    print(`Already parked, which does not fail the check: ${plural(parkedCount, 'run')}.`)
   if (uncheckedSteps.length > 0) print(`${describeUncheckedSteps(uncheckedSteps)}.`)
   if (otherWorkflows.length > 0)
     print(

@@ -13,7 +13,7 @@ export {
   toSnapshot,
 } from './client.ts'
 export { jobsFeature } from './feature.ts'
-export { hasWorkerTable, listOtherProgramsNames } from './live-workers.ts'
+export { hasWorkerTable, listOtherProgramsNames, liveVersionSql } from './live-workers.ts'
 export { JOB_ORPHANS } from './orphans.ts'
 export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, placementOf } from './runtime.ts'
 export { JOB_SIMULATOR_SQL } from './simulator-sql.ts'

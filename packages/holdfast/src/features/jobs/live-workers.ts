@@ -1,7 +1,8 @@
 /**
  * Records the names and versions that live workers declare, in `hf.job_worker` (ADR 0113).
  *
- * Only reports read the record. No claim depends on it, so a late or lost heartbeat cannot stop or repeat work.
+ * Only reports and the check of a release read the record. No claim depends on it, so a late or lost heartbeat cannot
+ * stop or repeat work.
  */
 import { hash } from 'node:crypto'
 import { type Database, IS_UNRECORDED_SQL, queryWithRelaySettings, sqlTag } from '../../db/index.ts'

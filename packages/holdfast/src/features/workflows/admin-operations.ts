@@ -30,6 +30,7 @@ import {
 } from './admin.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
 import type { Task } from './states.ts'
+import { withCurrentName } from './stored-names.ts'
 import { decodeResult, encodeResult } from './values.ts'
 
 /** The result of each operation. */
@@ -55,25 +56,31 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
     listRecent,
   ),
   'workflows.show': read(['name', 'id'], async (call) => {
-    const run = await showRun(await findOwner(call), nameOf(call))
+    const run = withCurrentName(call.service, await showRun(await findOwner(call), nameOf(call)))
     return call.canReadPayloads ? run : withoutPayloads(run)
   }),
   'workflows.check': {
     ...read([], async (call) => {
-      const checks = await onEachDatabase(call, (database) =>
-        checkRuns(database, call.service, false),
-      )
-      const sum = (field: 'checked' | 'unfitCount'): number =>
+      const checks = await onEachDatabase(call, (database) => checkRuns(database, call.service))
+      const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
         checks.reduce((total, each) => total + each[field], 0)
       return {
         checked: sum('checked'),
         unfitCount: sum('unfitCount'),
+        parkedCount: sum('parkedCount'),
         unfit: checks.flatMap(({ unfit }) => unfit),
         uncheckedSteps: [...new Set(checks.flatMap((each) => each.uncheckedSteps))],
         otherWorkflows: [...new Set(checks.flatMap((each) => each.otherWorkflows))],
       }
     }),
-    withoutTables: { checked: 0, unfitCount: 0, unfit: [], uncheckedSteps: [], otherWorkflows: [] },
+    withoutTables: {
+      checked: 0,
+      unfitCount: 0,
+      parkedCount: 0,
+      unfit: [],
+      uncheckedSteps: [],
+      otherWorkflows: [],
+    },
   },
   'workflows.retry': change(['name', 'id', 'assume', 'result', 'step'], async (call) => {
     const run = { ...nameOf(call), assumption: readAssumption(call) }
@@ -116,6 +123,7 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
         compare(other.id, one.id),
     )
     .slice(0, filter.limit)
+    .map((run) => withCurrentName(call.service, run))
   return call.canReadPayloads ? runs : runs.map(redact)
 }
 

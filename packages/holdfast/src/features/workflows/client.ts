@@ -40,6 +40,7 @@ import {
   RECEIPTS_SQL,
   wakeSql,
 } from '../jobs/index.ts'
+import { IS_PARKED_SQL } from './parking.ts'
 import type { StoredEvent } from './replay.ts'
 import type { PivotState } from './states.ts'
 import type { Checkpoint } from './stored-journal.ts'
@@ -133,7 +134,7 @@ end)`
 export const STUCK_REASON_SQL: string = `(case
   when expires_at is null
     and not is_canceled
-    and (status = 'parked' or setback_at - retrying_since >= ${STUCK_AFTER_SQL})
+    and (${IS_PARKED_SQL} or setback_at - retrying_since >= ${STUCK_AFTER_SQL})
   then error
 end)`
 
@@ -171,7 +172,9 @@ export async function toRunRow(
   const passed = jsonOf({ text: passedText })
   const hash = holdsSecret(job.input, passed, parsed) ? slowFingerprint : fastFingerprint
   const digest =
-    idempotencyKey === undefined ? await hash(passed, passed, `${name}\0${id}\0`) : undefined
+    idempotencyKey === undefined
+      ? await hash(passed, passed, `${workflow.storedName}\0${id}\0`)
+      : undefined
   return {
     id: keyOf(access, id)[2],
     run_id: qualifyId(principal?.tenant, id),

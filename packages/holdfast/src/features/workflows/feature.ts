@@ -8,6 +8,7 @@ import { WORKFLOW_OPERATIONS } from './admin-operations.ts'
 import { admitRelease } from './releases.ts'
 import { WorkflowAttempt } from './run.ts'
 import { workflowRuntimeOf } from './runtime.ts'
+import { withStoredNames } from './stored-names.ts'
 import { WORKFLOW_MIGRATIONS } from './tables.ts'
 
 /** Durable workflows. */
@@ -17,8 +18,8 @@ export const workflowsFeature: Feature = {
   requires: [jobsFeature],
   migrations: WORKFLOW_MIGRATIONS,
   bucketTables: ['workflow_event', 'workflow_output', 'workflow_step'],
-  shardTables: ['workflow_release'],
-  operations: WORKFLOW_OPERATIONS,
+  shardTables: ['workflow_release', 'workflow_start'],
+  operations: withStoredNames(WORKFLOW_OPERATIONS),
   attach(context) {
     const runtime = workflowRuntimeOf(context)
     runtime.jobs.createRunAttempt = (options) => {
@@ -28,7 +29,13 @@ export const workflowsFeature: Feature = {
     }
     return {
       hooks: runtime.hooks,
-      createWorker: () => ({ verify: () => admitRelease(context), start() {}, async stop() {} }),
+      createWorker: () => ({
+        async verify() {
+          runtime.startId = await admitRelease(context)
+        },
+        start() {},
+        async stop() {},
+      }),
     }
   },
 }

@@ -34,14 +34,8 @@ import type { SerializedWork } from '../../model/serialization/index.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { findLostSteps, findSleepsBeforeSteps, findUnhandledSteps } from './open-steps.ts'
 import { type Action, halt, stateAfter, withAttempts } from './outcomes.ts'
-import {
-  CANNOT_CONTINUE,
-  parseEvent,
-  parseInput,
-  Replay,
-  type ReplaySource,
-  type StoredEvent,
-} from './replay.ts'
+import { CANNOT_CONTINUE } from './parking.ts'
+import { parseEvent, parseInput, Replay, type ReplaySource, type StoredEvent } from './replay.ts'
 import type { CallRequest, FunctionRequest, Request, TimerRequest } from './requests.ts'
 import {
   type Attempts,
@@ -518,6 +512,10 @@ class Planner {
     if (found === undefined) return false
     const entry = journal.deliver(found)
     await this.#replay.deliver(entry)
+    // A detached step that the function has just missed can change the answer of a `since` (`since.ts`).
+    const { answers, unreachedCount, problem } = this.#replay
+    if (answers.size > 0 && unreachedCount > 0 && problem === undefined)
+      this.#replay = await Replay.of(this.#circumstances.source, journal)
     this.#recordChanges()
     if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
       await this.#continueFromReplay(entry)

@@ -4,14 +4,13 @@
  * Invariants:
  *   V1. A worker never advances or compensates a run that its code does not fit. It parks the run unchanged, and
  *       the queue offers it again, so that another release can take it.
- *   V2. A release that has not started before refuses to start if it would park a run of its sample.
- *   V3. A release that has started before can always start again. It parks and reports such runs at once.
+ *   V2. Every start is checked. It is refused if it would park a run of its sample, and the code of that run's
+ *       workflow is new (`starts.ts`). Runs that are already parked never count.
+ *   V3. Code that may have started before can start again, in any combination of workflows. It parks and reports
+ *       such runs at once.
  *   V4. The check names the steps whose saved results it could not check, because they have no schema.
  *   V5. A starting release checks and parks only the names and versions that it declares. Other runs may belong to
  *       another program or to a newer release. If they do not, they are reported as orphaned when they are due.
- *
- * A release is recognized by the source text of its workflows' functions. A release that changes only a helper
- * function therefore counts as one that has started before (V3).
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../../base/errors/index.ts'
@@ -20,13 +19,21 @@ import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/ind
 import { toStoredText } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { selectStoredNames } from '../../execution/work/index.ts'
-import { type Principal, type Service, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import {
+  type Principal,
+  type Service,
+  type Workflow,
+  WORKFLOW_JOB_PREFIX,
+} from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, listOtherProgramsNames } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
-import { CANNOT_CONTINUE, Replay, type ReplaySource } from './replay.ts'
+import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
+import { Replay, type ReplaySource } from './replay.ts'
+import { isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
 import { selectArchive } from './store.ts'
 import { toJournal } from './stored-journal.ts'
+import { withCurrentName } from './stored-names.ts'
 
 /** A run that a release cannot continue. */
 export interface UnfitRun {
@@ -38,10 +45,13 @@ export interface UnfitRun {
   readonly isParked: boolean
 }
 
-/** The result of a check. It lists up to 1,000 of the unfit runs. */
+/** The result of a check. It lists up to 1,000 unfit runs that are already parked, and as many others. */
 export interface ReleaseCheck {
   readonly checked: number
+  /** The runs that this release would park. */
   readonly unfitCount: number
+  /** The runs that are already parked, and that this release does not fit either. */
+  readonly parkedCount: number
   readonly unfit: readonly UnfitRun[]
   /** The steps, as `workflow.step`, of which a run holds a result that no schema describes (V4). */
   readonly uncheckedSteps: readonly string[]
@@ -54,12 +64,22 @@ interface Key {
   readonly id: string
 }
 
-interface StoredRun extends Pick<ReplaySource, 'runId' | 'input' | 'version'> {
+interface StoredRun extends Key, Pick<ReplaySource, 'runId' | 'input' | 'version'> {
   readonly principal: Principal | null
   readonly checkpoint: string
   readonly archive: string | null
   readonly status: string
+  readonly isParked: boolean
+  readonly wakes: number
+  readonly savedBy: string | null
   readonly eventTypes: readonly string[]
+}
+
+/** The result of one replay. */
+interface Verdict extends Pick<StoredRun, 'runId' | 'isParked' | 'savedBy'> {
+  readonly jobName: string
+  readonly run: RunVersion
+  readonly problem: string | undefined
 }
 
 /** For each workflow: the runs to replay, the runs to choose them from per status, and the children per step. */
@@ -67,7 +87,8 @@ const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
 const PAGE_RUNS = 100
 const LISTED_MAX = 1_000
 const STEPS_MAX = 20
-const RELEASES_KEPT = 100
+/** A start records this many unfinished runs of each workflow, and as many finished ones. */
+const RECORDED_RUNS = 10
 const TIMEOUT = { timeoutMs: 60_000 }
 
 const candidatesSql = (status: string): string => `(
@@ -75,17 +96,30 @@ const candidatesSql = (status: string): string => `(
   from hf.job
   where name = $1
     and status = '${status}'
+    and not ${IS_PARKED_SQL}
     and ${isOwnedSql()}
   limit ${SAMPLE.candidates})`
 
-/** Selects a sample of the unfinished runs with the name `$1`, up to the version `$2`. */
-const SELECT_SAMPLE = `
-  select tenant, id
-  from (${['scheduled', 'ready', 'running', 'parked'].map(candidatesSql).join(' union all ')}) as run
+/** Selects a sample of the runs with the name `$1` that are not parked, up to the version `$2`. */
+const SELECT_SAMPLE = `(
+  select tenant, id, false as "isFinished"
+  from (${['scheduled', 'ready', 'running'].map(candidatesSql).join(' union all ')}) as run
   where version <= $2
   -- Take one run at each step before a second one at any step, so that the sample covers rare steps too.
   order by row_number() over (partition by split_part(step, ':', 1) order by id), id
-  limit ${SAMPLE.runs}`
+  limit ${SAMPLE.runs}
+) union all (
+  -- Finished runs need not fit. They no longer change, so a later start can compare its replays with ours.
+  select tenant, id, true
+  from (
+    select tenant, id, status, expires_at
+    from hf.job
+    where name = $1
+    order by tenant, id
+    limit ${SAMPLE.runs}) as run
+  where status = 'completed'
+  order by expires_at desc, id
+  limit ${RECORDED_RUNS})`
 
 /** Selects the unfinished runs with the name `$1` that follow the tenant `$2` and the ID `$3`. */
 const SELECT_PAGE = `
@@ -110,7 +144,8 @@ const SELECT_CHILDREN = `
 
 /** Selects the `StoredRun`s with the name `$1` and the `Key`s in the JSON array `$2`. */
 const SELECT_RUNS = `
-  select run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
+  select tenant, id, wakes, ${IS_PARKED_SQL} as "isParked", ${SAVED_BY_SQL} as "savedBy",
+    run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
     -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
     array(select distinct type from hf.workflow_event where run = job.id and wakes > 0) as "eventTypes",
     case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
@@ -140,64 +175,110 @@ function declaredVersion({ jobs }: Service, jobName: string): number {
   return jobs.find(({ name }) => name === jobName)?.version ?? 0
 }
 
-/**
- * Replays the unfinished runs of one database, including those of removed workflows and newer versions. With
- * `isSample`, it replays up to 1,000 runs of each workflow, and only those that this release would claim (V5).
- *
- * @throws HF_DB_*
- */
-export async function checkRuns(
-  database: Database,
-  service: Service,
-  isSample: boolean,
-): Promise<ReleaseCheck> {
-  const result = { checked: 0, unfitCount: 0, unfit: new Array<UnfitRun>() }
-  const unchecked = new Set<string>()
-  const query = async <Row>(text: string, ...params: unknown[]): Promise<Row[]> =>
-    (
-      await queryByIndex<Row>(
-        { queryAll: (all) => database.queryAll(all, TIMEOUT) },
-        { text, params },
-      )
-    ).rows
-  const check = async (jobName: string, keys: readonly Key[]): Promise<void> => {
-    const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
-    for (let from = 0; from < keys.length; from += PAGE_RUNS) {
-      const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
-      for (const run of await query<StoredRun>(SELECT_RUNS, jobName, page)) {
-        if (isSample && run.version > declaredVersion(service, jobName)) continue
-        const journal = toJournal(run.checkpoint, run.archive)
-        const problem = await findProblem(service, name, run, journal, unchecked)
-        result.checked += 1
-        if (problem !== undefined && (result.unfitCount += 1) <= LISTED_MAX)
-          result.unfit.push({ name, id: run.runId, problem, isParked: run.status === 'parked' })
-        // If the run fails later, it compensates its completed children, so the code must fit those too.
-        for (const { children, target = '', undo } of journal.entries)
-          if (
-            children?.mayUndo === true &&
-            undo?.state !== 'succeeded' &&
-            journal.phase.state !== 'committed'
-          )
-            await check(
-              target,
-              await query<Key>(SELECT_CHILDREN, children.key, isSample ? SAMPLE.children : null),
-            )
+/** Replays stored runs. With `isSample`, it replays only those that this release would claim (V5). */
+class Checker {
+  readonly uncheckedSteps = new Set<string>()
+  readonly #database: Database
+  readonly #service: Service
+  readonly #isSample: boolean
+
+  constructor(database: Database, service: Service, { isSample }: { readonly isSample: boolean }) {
+    this.#database = database
+    this.#service = service
+    this.#isSample = isSample
+  }
+
+  async query<Row>(text: string, ...params: unknown[]): Promise<Row[]> {
+    const { rows } = await queryByIndex<Row>(
+      { queryAll: (all) => this.#database.queryAll(all, TIMEOUT) },
+      { text, params },
+    )
+    return rows
+  }
+
+  /** Replays runs and their completed children, which a run compensates if it fails later. */
+  async *replayTrees(jobName: string, keys: readonly Key[]): AsyncGenerator<Verdict> {
+    const limit = this.#isSample ? SAMPLE.children : null
+    for await (const [verdict, journal] of this.#replay(jobName, keys, this.uncheckedSteps)) {
+      yield verdict
+      for (const { target, key } of listUndoableChildren(journal)) {
+        const children = await this.query<Key>(SELECT_CHILDREN, key, limit)
+        for await (const child of this.replayTrees(target, children))
+          yield { ...child, isParked: verdict.isParked }
       }
     }
   }
-  const { removed = [], others = [] } = isSample ? {} : await findUndeclared(database, service)
+
+  /** Replays runs only to compare this code with that of another start. */
+  async replayRuns(jobName: string, keys: readonly Key[]): Promise<Verdict[]> {
+    const verdicts: Verdict[] = []
+    for await (const [verdict] of this.#replay(jobName, keys, new Set())) verdicts.push(verdict)
+    return verdicts
+  }
+
+  async *#replay(
+    jobName: string,
+    keys: readonly Key[],
+    unchecked: Set<string>,
+  ): AsyncGenerator<readonly [Verdict, Journal]> {
+    const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
+    for (let from = 0; from < keys.length; from += PAGE_RUNS) {
+      const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
+      for (const run of await this.query<StoredRun>(SELECT_RUNS, jobName, page)) {
+        if (this.#isSample && run.version > declaredVersion(this.#service, jobName)) continue
+        const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
+        const journal = toJournal(checkpoint, run.archive)
+        const problem = await findProblem(this.#service, name, run, journal, unchecked)
+        const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
+        yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
+      }
+    }
+  }
+}
+
+function listUndoableChildren({ phase, entries }: Journal): { target: string; key: string }[] {
+  if (phase.state === 'committed') return []
+  return entries.flatMap(({ children, target = '', undo }) =>
+    children?.mayUndo === true && undo?.state !== 'succeeded' ? { target, key: children.key } : [],
+  )
+}
+
+function isUnfit({ problem }: Verdict): boolean {
+  return problem !== undefined
+}
+
+function toUnfitRun(
+  service: Service,
+  { jobName, runId, problem = '', isParked }: Verdict,
+): UnfitRun {
+  const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
+  return withCurrentName(service, { name, id: runId, problem, isParked })
+}
+
+/**
+ * Replays all unfinished runs of one database, including those of removed workflows and newer versions.
+ *
+ * @throws HF_DB_*
+ */
+export async function checkRuns(database: Database, service: Service): Promise<ReleaseCheck> {
+  const checker = new Checker(database, service, { isSample: false })
+  const result = { checked: 0, unfitCount: 0, parkedCount: 0, unfit: new Array<UnfitRun>() }
+  const { removed = [], others = [] } = await findUndeclared(database, service)
   for (const name of [...service.workflows.map(({ job }) => job.name), ...removed]) {
-    let keys = await (isSample
-      ? query<Key>(SELECT_SAMPLE, name, declaredVersion(service, name))
-      : query<Key>(SELECT_PAGE, name, '', '0'.repeat(32)))
-    while (keys.length > 0) {
-      await check(name, keys)
-      const last = keys.at(-1)
-      keys = isSample ? [] : await query<Key>(SELECT_PAGE, name, last?.tenant, last?.id)
+    let last: Key | undefined = { tenant: '', id: '0'.repeat(32) }
+    while (last !== undefined) {
+      const keys: Key[] = await checker.query(SELECT_PAGE, name, last.tenant, last.id)
+      for await (const verdict of checker.replayTrees(name, keys)) {
+        result.checked += 1
+        const counter = verdict.isParked ? 'parkedCount' : 'unfitCount'
+        if (isUnfit(verdict) && (result[counter] += 1) <= LISTED_MAX)
+          result.unfit.push(toUnfitRun(service, verdict))
+      }
+      last = keys.at(-1)
     }
   }
   const otherWorkflows = others.map((name) => name.slice(WORKFLOW_JOB_PREFIX.length))
-  return { ...result, uncheckedSteps: [...unchecked], otherWorkflows }
+  return { ...result, uncheckedSteps: [...checker.uncheckedSteps], otherWorkflows }
 }
 
 async function findProblem(
@@ -207,8 +288,9 @@ async function findProblem(
   journal: Journal,
   unchecked: Set<string>,
 ): Promise<string | undefined> {
-  const workflow = service.workflows.find((each) => each.name === name)
-  if (workflow === undefined) return "The workflow is not in the service's `workflows`"
+  const workflow = service.workflows.find((each) => each.storedName === name)
+  if (workflow === undefined)
+    return `The workflow is not in the service's \`workflows\`. If you have renamed it, add \`storedName: '${name}'\``
   const replay = await Replay.of(
     { ...run, service, workflow, principal: run.principal ?? undefined },
     journal,
@@ -221,17 +303,12 @@ async function findProblem(
     const hasNoSchema =
       request?.kind === 'child' ? request.workflow : request && 'work' in request && !request.result
     if (output && (hasNoSchema || isTransformed) && unchecked.size < STEPS_MAX)
-      unchecked.add(`${name}.${step.split(':', 1).join()}`)
+      unchecked.add(`${workflow.name}.${step.split(':', 1).join()}`)
   }
   // A run that has failed or completed can only be compensated. Only its stored steps must then fit the code.
   return journal.failure === undefined && run.status !== 'completed'
     ? replay.problem
     : replay.misfit
-}
-
-function hashOf({ workflows }: Service): string {
-  const sources = workflows.map(({ name, job, run }) => `${name} ${job.version} ${String(run)}`)
-  return hash('sha256', JSON.stringify(sources.toSorted()), 'base64url')
 }
 
 /** Tells an operator what to do about `uncheckedSteps`. */
@@ -243,49 +320,64 @@ export function describeUncheckedSteps(steps: readonly string[]): string {
   )
 }
 
-async function hasStartedBefore(database: Database, service: Service): Promise<boolean> {
-  const text = 'select from hf.workflow_release where hash = $1'
-  return (await database.query(text, [hashOf(service)])).rowCount > 0
+/** What a release that may start has found. */
+interface Admission extends Pick<ReleaseCheck, 'uncheckedSteps'> {
+  /** The runs that it has to park. */
+  readonly unfit: readonly Verdict[]
+  readonly fitted: ReadonlyMap<Workflow, readonly RunVersion[]>
 }
 
-/** Returns the runs that this release has to park. @throws HF_WORKFLOW_RELEASE_REFUSED (V2); HF_DB_* */
+/**
+ * Replays up to 1,000 runs of each workflow. `release` is the value of `HOLDFAST_RELEASE`.
+ *
+ * @throws HF_WORKFLOW_RELEASE_REFUSED (V2); HF_DB_*
+ */
 export async function checkRelease(
   database: Database,
   service: Service,
-): Promise<Pick<ReleaseCheck, 'unfit' | 'uncheckedSteps'>> {
-  const { checked, unfit, uncheckedSteps } = await checkRuns(database, service, true)
-  const stranded = unfit.filter(({ isParked }) => !isParked)
-  const [first] = stranded
-  if (
-    first === undefined ||
-    devHooks.acceptsAnyRelease?.() === true ||
-    (await hasStartedBefore(database, service))
-  )
-    return { unfit: stranded, uncheckedSteps }
-  throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
-    detail:
-      `${stranded.length} of ${checked} checked runs of service '${service.name}' do not fit, ` +
-      `such as '${first.name}' with the ID '${toStoredText(first.id)}'. ${first.problem}`,
-  })
+  release?: string,
+): Promise<Admission> {
+  const checker = new Checker(database, service, { isSample: true })
+  const fitted = new Map<Workflow, readonly RunVersion[]>()
+  let verdicts: readonly Verdict[] = []
+  for (const workflow of service.workflows) {
+    const { name, version } = workflow.job
+    const sample = await checker.query<Key & { isFinished: boolean }>(SELECT_SAMPLE, name, version)
+    const keys = Map.groupBy(sample, ({ isFinished }) => isFinished)
+    const unfinished: Verdict[] = []
+    for await (const each of checker.replayTrees(name, keys.get(false) ?? [])) unfinished.push(each)
+    const finished = await checker.replayRuns(name, keys.get(true) ?? [])
+    const recorded = [unfinished, finished].flatMap((all) =>
+      all.filter((each) => each.jobName === name && !isUnfit(each)).slice(0, RECORDED_RUNS),
+    )
+    fitted.set(
+      workflow,
+      recorded.map(({ run }) => run),
+    )
+    verdicts = verdicts.concat(unfinished)
+  }
+  const unfit = verdicts.filter((each) => isUnfit(each) && !each.isParked)
+  for (const workflow of devHooks.acceptsAnyRelease?.() === true ? [] : service.workflows) {
+    const { name } = workflow.job
+    const own = unfit.filter(({ jobName }) => jobName === name)
+    const [first] = own
+    const unfitStarts = new Set(own.map(({ savedBy }) => savedBy))
+    const fits = async (runs: readonly RunVersion[]): Promise<boolean> =>
+      !(await checker.replayRuns(name, runs)).some(
+        (each) => isUnfit(each) && runs.some(({ digest }) => digest === each.run.digest),
+      )
+    if (
+      first !== undefined &&
+      (await isNewCode(database, workflow, { release, unfitStarts, fits }))
+    )
+      throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
+        detail:
+          `${unfit.length} of ${verdicts.length} checked runs of service '${service.name}' do not fit, ` +
+          `such as '${workflow.name}' with the ID '${toStoredText(first.runId)}'. ${first.problem}`,
+      })
+  }
+  return { unfit, fitted, uncheckedSteps: [...checker.uncheckedSteps] }
 }
-
-/** Records the start of the release with the hash `$1` and the workflows `$2`. */
-const REGISTER = `
-  with old as (
-    -- Delete the oldest releases with these workflows. A program that is deployed often must not evict another one.
-    delete from hf.workflow_release
-    where hash in (
-      select hash
-      from hf.workflow_release
-      where hash <> $1
-        and workflows && $2::text[]
-      order by started_at desc
-      offset ${RELEASES_KEPT - 1}
-      for update skip locked)
-  )
-  insert into hf.workflow_release (hash, workflows)
-  values ($1, $2::text[])
-  on conflict (hash) do update set started_at = excluded.started_at`
 
 /**
  * Parks the waiting run with the name `$1` and the ID `$2`, with the error `$3`. The queue offers the run again within
@@ -314,24 +406,25 @@ const OFFER_PARKED = `
       limit ${SAMPLE.runs}
       for no key update skip locked))`
 
-/** Checks and registers the release of a service that is starting. @throws the errors of `checkRelease` */
-export async function admitRelease(context: ServiceContext): Promise<void> {
-  const { database, service, onTelemetry } = context
-  if (service.workflows.length === 0) return
-  const { unfit: stranded, uncheckedSteps } = await checkRelease(database, service)
-  if (uncheckedSteps.length > 0 && !(await hasStartedBefore(database, service)))
+/** Checks and records a service's start, and returns the ID of the record. @throws the errors of `checkRelease` */
+export async function admitRelease(context: ServiceContext): Promise<string | undefined> {
+  const { database, service, worker, onTelemetry } = context
+  if (service.workflows.length === 0) return undefined
+  const { unfit, fitted, uncheckedSteps } = await checkRelease(database, service, worker?.release)
+  const start = await recordStart(database, fitted, worker?.release)
+  if (uncheckedSteps.length > 0 && start.isChanged)
     createLogger(context).warn(describeUncheckedSteps(uncheckedSteps))
-  const names = service.workflows.map(({ name }) => name)
-  await database.query(REGISTER, [hashOf(service), names])
   const jobs = service.workflows.map(({ job }) => job)
   await database.query(OFFER_PARKED, [
     jobs.map(({ name }) => name),
     jobs.map(({ version }) => version),
   ])
-  for (const { name, id, problem } of stranded) {
+  for (const verdict of unfit.slice(0, LISTED_MAX)) {
+    const { name, id, problem } = toUnfitRun(service, verdict)
     const detail = CANNOT_CONTINUE + problem
-    await database.query(PARK, [WORKFLOW_JOB_PREFIX + name, id, detail])
-    const run = { service: service.name, workflow: name, id, step: undefined }
-    onTelemetry({ type: 'workflow', ...run, change: 'stuck', detail, traceId: undefined })
+    await database.query(PARK, [verdict.jobName, id, detail])
+    const run = { service: service.name, workflow: name, id, step: undefined, traceId: undefined }
+    onTelemetry({ type: 'workflow', ...run, change: 'stuck', detail, mayBeDeploying: true })
   }
+  return start.id
 }

@@ -42,6 +42,7 @@ import {
   RequestBuilder,
   type TimerRequest,
 } from './requests.ts'
+import { type Answers, searchAnswers } from './since.ts'
 import { type Entry, mayHaveEffect, savedOutputOf } from './states.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
@@ -75,9 +76,6 @@ export interface StoredEvent {
 
 /** The empty trace in which the function runs. It needs no real one, because it logs nothing outside its steps. */
 const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined }
-
-/** The start of the reason that is stored when a run is parked because of a misfit. */
-export const CANNOT_CONTINUE = 'This release cannot continue the run. '
 
 /** The error with which `open-steps.ts` rejects steps. */
 export const PRETENDED_FAILURE: Error = new Error(
@@ -124,6 +122,8 @@ class StepPromise {
 export class Replay {
   /** Every step that the function has asked for, in order. */
   readonly requests: Map<string, Request> = new Map()
+  /** What `since` has returned, by the name of its entry. */
+  readonly answers: Map<string, boolean> = new Map()
   ending: FunctionOutcome | undefined
   /** How this release differs from the journal, if it does. The release then cannot even compensate the run. */
   misfit: string | undefined
@@ -139,8 +139,8 @@ export class Replay {
   readonly #open = new Map<string, Request>()
   readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
-  /** What `since` has returned, by the name of its entry. */
-  readonly #changes = new Map<string, boolean>()
+  /** The answers to `since` that the journal has recorded, or that the search is trying. */
+  readonly #given: Answers
   /** The step of each error that `deliver` has thrown into the function. */
   readonly #failedSteps = new Map<unknown, string>()
   readonly #hasPassedPivot: boolean
@@ -153,18 +153,29 @@ export class Replay {
   /** True until the function has received every outcome that an earlier execution has saved. */
   #isReplaying: boolean
 
-  private constructor(source: ReplaySource, journal: Journal) {
+  private constructor(source: ReplaySource, journal: Journal, given: Answers) {
     this.#source = source
     this.#isReplaying = journal.size > 0
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
+    const recorded = journal.entries.filter(({ kind }) => kind === 'since')
+    for (const { name } of recorded) this.#unreached.delete(name)
+    this.#given = new Map([...recorded.map(({ name }) => [name, true] as const), ...given])
     this.#isPast = journal.size > 0
     this.#hasPassedPivot = journal.phase.state === 'committed'
   }
 
   /** Runs the function until it has received every outcome that it received before. It never rejects. */
-  static async of(source: ReplaySource, journal: Journal): Promise<Replay> {
-    const replay = new Replay(source, journal)
+  static of(source: ReplaySource, journal: Journal): Promise<Replay> {
+    return searchAnswers((given) => Replay.#withAnswers(source, journal, given))
+  }
+
+  static async #withAnswers(
+    source: ReplaySource,
+    journal: Journal,
+    given: Answers,
+  ): Promise<Replay> {
+    const replay = new Replay(source, journal, given)
     try {
       replay.#start(await parseInput(source))
     } catch (error) {
@@ -222,9 +233,14 @@ export class Replay {
     return [...this.#unreached.values()].filter(({ delivery }) => delivery.state !== 'detached')
   }
 
+  /** The number of steps that the function has not asked for, including detached ones. */
+  get unreachedCount(): number {
+    return this.#unreached.size
+  }
+
   /** The names of the entries that record where `since` has returned true. */
   get changes(): readonly string[] {
-    return [...this.#changes.keys()].filter((name) => this.#changes.get(name))
+    return [...this.answers.keys()].filter((name) => this.answers.get(name))
   }
 
   /**
@@ -386,7 +402,7 @@ export class Replay {
     const name = typeof given === 'string' ? toStoredKey(given) : given
     const subject = `Step '${name}'`
     this.#assertInFunction(subject)
-    if (this.requests.has(name) || this.#changes.has(name) || name === ON_COMPENSATED)
+    if (this.requests.has(name) || this.answers.has(name) || name === ON_COMPENSATED)
       this.#reject(`${subject} is used twice. Give each its own name, such as \`${name}:\${n}\``)
     let request: Request
     try {
@@ -464,13 +480,13 @@ export class Replay {
    * Implements `w.since`, which returns true if a change in the function applies to this run.
    *
    * A release that has the change adds an entry when a run first passes the call. If the run has passed this
-   * point before and has no such entry, an older release must have run it, so the change does not apply.
+   * point before and has no such entry, the change does not apply, unless its steps show otherwise (`since.ts`).
    */
   #since(change: string): boolean {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
-    const isApplied = this.#changes.get(name) ?? (this.#unreached.delete(name) || !this.#isPast)
-    this.#changes.set(name, isApplied)
+    const isApplied = this.answers.get(name) ?? this.#given.get(name) ?? !this.#isPast
+    this.answers.set(name, isApplied)
     return isApplied
   }
 }

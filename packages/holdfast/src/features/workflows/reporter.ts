@@ -20,6 +20,7 @@ import {
 import type { AttemptOptions } from '../jobs/index.ts'
 import type { Journal, Notice } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
+import { isRecentMisfit } from './parking.ts'
 import type { Plan } from './planner.ts'
 import { workflowValues } from './values.ts'
 
@@ -141,6 +142,7 @@ export class RunReporter {
       cycle: cycle > 0 ? cycle : undefined,
       detail,
       code,
+      ...(change === 'stuck' && isRecentMisfit(detail ?? '') && { mayBeDeploying: true }),
       traceId: this.#context.trace.traceId,
     })
   }

@@ -53,6 +53,7 @@ import {
   type StepOutcome,
 } from './outcomes.ts'
 import { OutputWriter } from './output-writer.ts'
+import { describeParking } from './parking.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
 import { RunProgress } from './progress.ts'
 import { Replay, type ReplaySource } from './replay.ts'
@@ -174,11 +175,11 @@ export class WorkflowAttempt implements WorkAttempt {
     // A child can be started again after a restore, so it uses the key that its parent has given it instead.
     const start = claimed.parent === null ? enqueuedAtMs : claimed.idempotencyKey
     const keyOf = (step: string): string =>
-      deriveKey(workflow.name, runId, start, this.#journal.header.cycle, step)
+      deriveKey(workflow.storedName, runId, start, this.#journal.header.cycle, step)
     this.#environment = {
       serviceContext,
       calls,
-      workflowName: workflow.name,
+      workflowName: workflow.storedName,
       output,
       progress,
       keyOf,
@@ -388,8 +389,14 @@ export class WorkflowAttempt implements WorkAttempt {
       { retryingMs, jitter: planned.next.kind === 'park' ? this.#jitter() : 0 },
       '',
     )
+    const next =
+      planned.next.kind === 'park'
+        ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
+        : planned.next
     const save = toSave(journal, {
       ...planned,
+      next,
+      startId: planned.replay.problem === undefined ? this.#runtime.startId : undefined,
       lease: { ...this.lease, progress: this.#progress.toSave },
       commits: this.#commits,
       job,
@@ -398,7 +405,7 @@ export class WorkflowAttempt implements WorkAttempt {
       nowMs: now.earliestMs,
       parked: { sinceMs: now.earliestMs - retryingMs, untilMs: now.latestMs + (due?.inMs ?? 0) },
     })
-    return { ...planned, journal, save, recorded }
+    return { ...planned, next, journal, save, recorded }
   }
 
   /** Plans and saves the next round, again if the run was canceled or woken meanwhile. */

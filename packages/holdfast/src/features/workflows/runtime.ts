@@ -50,6 +50,8 @@ export class WorkflowRuntime {
   readonly jobs: JobRuntime
   readonly groupCommit: GroupCommit
   readonly journals: JournalCache = new JournalCache()
+  /** The ID under which the start of this process is recorded (`starts.ts`). */
+  startId: string | undefined
   /** Called when this process has written to a run's output stream or has ended the run. */
   onOutput: (id: string) => void = () => {}
   /** The waits in progress. Each belongs to a request in flight. */

@@ -25,7 +25,8 @@ import type { Job } from '../../model/index.ts'
 import { updateHeldSql } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import type { Inbox, Next } from './planner.ts'
-import { toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
+import { toSavedBy } from './starts.ts'
+import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
@@ -98,6 +99,8 @@ export interface Save {
 export interface SaveOptions {
   readonly lease: Lease
   readonly commits: number
+  /** The start of this process, if its code fits the run. */
+  readonly startId?: string | undefined
   readonly job: Job
   readonly inbox: Inbox
   readonly next: Next
@@ -144,7 +147,8 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const statements: Statement[] = []
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
   const { header, takenEvents, restartedSteps, recentEntries } = journal
-  let checkpoint = writeCheckpoint(journal)
+  const fields = describeSave(options)
+  let checkpoint = writeCheckpoint(journal, fields)
   for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
     checkpoint = JSON.stringify({
@@ -158,7 +162,10 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
     const names = recentEntries.map((each) => each.name)
     add(ARCHIVE, id, names, recentEntries.map(writeEntry))
     journal.archive()
-    checkpoint = writeCheckpoint(journal, hash('sha256', checkpoint, 'base64url'))
+    checkpoint = writeCheckpoint(journal, {
+      ...fields,
+      digest: hash('sha256', checkpoint, 'base64url'),
+    })
   }
   if (takenEvents.length > 0)
     add(
@@ -180,6 +187,14 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   }
   const row = { name, tenant, id, owner, checkpoint, ...guard, ...queueColumns(journal, options) }
   return { row, statements }
+}
+
+function describeSave({ next, startId, commits, inbox }: SaveOptions): SaveFields {
+  const isSigned = startId !== undefined && next.kind !== 'finish'
+  return {
+    parkedBySave: next.kind === 'park' ? commits + 1 : undefined,
+    savedBy: isSigned ? toSavedBy(startId, commits + 1, inbox.wakes) : undefined,
+  }
 }
 
 /**

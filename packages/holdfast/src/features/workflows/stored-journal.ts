@@ -70,7 +70,14 @@ export interface Checkpoint extends Header, StoredPhase {
    * of its checkpoint (S1 in `store.ts`), and without the hash two different saves could have the same text.
    */
   readonly digest?: string
+  /** The number of this save, if it has parked the run (`parking.ts`). */
+  readonly parkedBySave?: number | undefined
+  /** The process that has made this save, if its code fits the run (`starts.ts`). */
+  readonly savedBy?: string | undefined
 }
+
+/** The fields that describe one save, and are not part of the journal. */
+export type SaveFields = Pick<Checkpoint, 'digest' | 'parkedBySave' | 'savedBy'>
 
 /** Parses a checkpoint, and the JSON array of the archived entries. */
 export function toJournal(checkpoint: string | null, archive: string | null): Journal {
@@ -80,6 +87,8 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
     entries = [],
     hasArchive = false,
     digest: _digest,
+    parkedBySave: _parkedBySave,
+    savedBy: _savedBy,
     pivot,
     failure,
     hasUndone,
@@ -95,10 +104,10 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
 }
 
 /** Returns the checkpoint of a journal, with the entries that are not archived. */
-export function writeCheckpoint(journal: Journal, digest?: string): string {
+export function writeCheckpoint(journal: Journal, save?: SaveFields): string {
   const { header, phase, hasArchive, recentEntries } = journal
   const rest = JSON.stringify({
-    digest,
+    ...save,
     hasArchive: hasArchive || undefined,
     ...header,
     ...toStoredPhase(phase),

@@ -63,8 +63,25 @@ begin
 end $$;
 `
 
+// This replaces `hf.workflow_release`, which only workers of version 0.2 still use.
+const STARTS = `
+create table hf.workflow_start (
+  name       text not null,
+  source     text not null,
+  id         text not null,
+  release    text,
+  runs       json not null,
+  started_at timestamptz not null default now(),
+  primary key (name, source, id)
+);
+comment on table  hf.workflow_start        is 'The processes that have started with a workflow, to recognize rollbacks';
+comment on column hf.workflow_start.source is 'Hash of the version and the text of the function';
+comment on column hf.workflow_start.runs   is 'Some runs that the code of the process has fitted';
+`
+
 /** See `Feature.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
   { number: 2, name: 'retained_children', sql: RETAINED_CHILDREN },
+  { number: 3, name: 'starts', sql: STARTS },
 ]

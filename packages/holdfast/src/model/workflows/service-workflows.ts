@@ -8,11 +8,20 @@ import { eventSourcesOf, type Workflow } from './workflow.ts'
 /** Checks a service's `workflows`. @throws HF_DECLARATION_INVALID */
 export function assertWorkflowsBelong(service: string, workflows: readonly Workflow[]): void {
   const where = `service '${service}'`
-  for (const [index, { name, job }] of workflows.entries()) {
+  for (const [index, { name, storedName, job }] of workflows.entries()) {
     if ((job.service ?? service) !== service)
       throw invalidDeclaration(where, `workflow '${name}' is declared for '${job.service}'`)
     if (workflows.findIndex((each) => each.name === name) !== index)
       throw invalidDeclaration(where, `two workflows are named '${name}'`)
+    const other = workflows.find(
+      (each) => each.name !== name && [each.name, each.storedName].includes(storedName),
+    )
+    if (other !== undefined)
+      throw invalidDeclaration(
+        where,
+        `the workflows '${name}' and '${other.name}' both use the name '${storedName}'. ` +
+          'Keep one of them. For a rewrite, let it choose between the two functions with `w.since`',
+      )
   }
 }
 

@@ -257,6 +257,10 @@ export interface WorkflowSteps<
   again(input: Input): Promise<never>
   /** Throws, and compensates the run even if the error is caught. Inside a transaction, it rolls that back. */
   abort(code: string): never
-  /** Returns false for a run that passed this line before it was added. Use it to add or remove a step. */
+  /**
+   * Returns false for a run that passed this line on the code from before a change. Use it to add or remove steps, with
+   * a new name for each change. It can be added after the change was deployed, because the steps that a run has taken
+   * decide. Remove it once no run is left for which it is false.
+   */
   since(change: string): boolean
 }

@@ -92,6 +92,13 @@ export interface WorkflowOptions<
   /** Identifies the workflow in its service's database, such as `'checkout'`. */
   readonly name: string
   /**
+   * To rename a workflow, set this to its first name, and never change it. Its runs, IDs, events and idempotency keys
+   * stay stored under that name, so releases with either name can run side by side.
+   *
+   * @defaultValue `name`
+   */
+  readonly storedName?: string
+  /**
    * A schema, or `unchecked<Type>()`. The input is stored as JSON of at most 1 MiB.
    *
    * @defaultValue any value is accepted, and arrives as `Stored` describes
@@ -148,6 +155,7 @@ export interface Workflow<
   Events = unknown,
   Chunk = unknown,
 > extends WorkflowReference<Input, Result, Events, Chunk> {
+  readonly storedName: string
   /** The job as which it runs, with its input, limits and retries. */
   readonly job: Job
   readonly id: (input: never) => unknown
@@ -163,6 +171,7 @@ type AnyOptions = WorkflowOptions<never, never, Schema, unknown, EventTable, Sch
 
 const OPTIONS: readonly string[] = [
   'name',
+  'storedName',
   'input',
   'id',
   'events',
@@ -243,11 +252,11 @@ export function workflow(...args: unknown[]): Workflow {
     key,
     timeout,
   } = options
-  const { version = 1, upcast = {} } = options
+  const { storedName = name, version = 1, upcast = {} } = options
   const where = `workflow '${name}'`
   assertKnownOptions(where, options, OPTIONS)
   const job: Job = {
-    name: WORKFLOW_JOB_PREFIX + name,
+    name: WORKFLOW_JOB_PREFIX + storedName,
     workflow: name,
     ...owner,
     input,
@@ -265,9 +274,10 @@ export function workflow(...args: unknown[]): Workflow {
     location: findCallerLocation(),
   }
   const timeoutMs = timeout === undefined ? undefined : optionMs(where, 'timeout', timeout)
-  const declared = { name, job, id, events, output, run, onCompensated, timeoutMs }
+  const declared = { name, storedName, job, id, events, output, run, onCompensated, timeoutMs }
   const problem =
     findJobProblem({ ...job, name }) ??
+    findJobProblem({ ...job, name: storedName }) ??
     findProblem(declared) ??
     checkVersions(version, upcast, 'an input')
   if (problem !== undefined) throw invalidDeclaration(where, problem)

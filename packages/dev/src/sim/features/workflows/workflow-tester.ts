@@ -259,8 +259,16 @@ export class WorkflowTester implements SimulatedFeature {
     const history = run.historyOf(cycle)
     if (history.isCompensating || step === ON_COMPENSATED) return 'the run is already compensated'
     if (history.hasPassedPivot) return 'the step is after the pivot'
-    const isAwaited = this.mustComplete(service, `workflow:${workflow}`)
+    const isAwaited = this.mustComplete(
+      service,
+      `workflow:${this.#storedNameOf(service, workflow)}`,
+    )
     return isAwaited ? 'its parent would need an operator' : undefined
+  }
+
+  #storedNameOf(service: string, workflow: string): string {
+    const owner = this.#options.system.services.find(({ name }) => name === service)
+    return owner?.workflows.find(({ name }) => name === workflow)?.storedName ?? workflow
   }
 
   /** Another fault can make the statement fail. The run then continues, and the case is not covered. */
@@ -268,7 +276,8 @@ export class WorkflowTester implements SimulatedFeature {
     const { service, workflow, id } = run.identity
     const queries = this.#options.findDatabases(service).map(async (server) => {
       const database = openDatabase(createConnectionPool(server, worker), worker.world)
-      const { rows } = await database.query(SIMULATED_CANCEL_SQL, [workflow, id, CANCEL_REASON])
+      const params = [this.#storedNameOf(service, workflow), id, CANCEL_REASON]
+      const { rows } = await database.query(SIMULATED_CANCEL_SQL, params)
       run.isCanceled ||= rows.some(({ pivot }) => pivot === null)
     })
     const done = Promise.allSettled([...queries, this.#canceling.get(worker)])

@@ -1,0 +1,34 @@
+/**
+ * How a parked run is recognized. The queue's status is not enough, because such a run is briefly `ready` and `running`
+ * each time it is offered to a worker.
+ */
+
+/** The start of the reason that is stored when a run is parked because of a misfit. */
+export const CANNOT_CONTINUE = 'This release cannot continue the run. '
+
+/**
+ * True for a row of `hf.job` from when its run is parked until a worker continues it or an operator retries it.
+ *
+ * A save that parks a run notes its own number in the checkpoint. A flag would not do, because a worker of version 0.2
+ * copies the fields that it does not know. The reason identifies the misfits that are parked without such a save.
+ */
+export const IS_PARKED_SQL: string = `(case
+  when status = 'parked' then true
+  when status not in ('ready', 'running') or error is null or run_id is null then false
+  else starts_with(error, '${CANNOT_CONTINUE}') or checkpoint->>'parkedBySave' is not distinct from commits::text
+end)`
+
+/** A misfit is normal for this long, because the other release of a rolling deploy may continue the run. */
+const DEPLOY_MS = 600_000
+
+const LASTING = `. No release has continued the run for over ${DEPLOY_MS / 60_000} minutes`
+
+/** Extends the reason of a misfit that has outlasted a deploy. The run is reported again, as its reason has changed. */
+export function describeParking(reason: string, parkedMs: number): string {
+  return reason.startsWith(CANNOT_CONTINUE) && parkedMs >= DEPLOY_MS ? reason + LASTING : reason
+}
+
+/** True if the reason is a misfit that a deploy in progress can explain. */
+export function isRecentMisfit(reason: string): boolean {
+  return reason.startsWith(CANNOT_CONTINUE) && !reason.endsWith(LASTING)
+}
