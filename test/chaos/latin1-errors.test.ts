@@ -31,7 +31,7 @@ test('a job and a step record an error with characters that the database lacks',
   const { id } = await worker.jobs.enqueue(asJob, 'a')
   await worker.workflows.start(asStep, 'a')
 
-  await eventually(async () => (await worker.workflows.get(asStep, 'a'))?.status === 'compensated')
+  await eventually(async () => (await worker.workflows.get(asStep, 'a'))?.status === 'failed')
   await eventually(async () => (await worker.jobs.get(asJob, id))?.status === 'failed')
   assert.equal((await worker.jobs.get(asJob, id))?.error, String.raw`Error: can\u2019t`)
 })

@@ -12,7 +12,7 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'unstable-step-key',
     'The idempotency key of a call depends on the worker that sends it.',
-    patch('run.ts', 'deriveKey(workflow.name, runId, start,', 'deriveKey(owner, runId, start,'),
+    patch('run.ts', 'deriveKey(workflow.storedName, runId, start,', 'deriveKey(owner, runId, start,'),
   ),
   workflowBug(
     'unfenced-cancel',

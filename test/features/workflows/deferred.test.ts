@@ -31,8 +31,8 @@ async function assertFails(
     await rig.start(trip, { id })
     const failures = await eventually(async () => {
       const { entries, status, failure } = await rig.show(id)
-      const found = entries[0]?.step.setback
-      if (status === 'compensated') return failure?.message
+      const found = (entries[0]?.undo ?? entries[0]?.step)?.setback
+      if (status === 'failed') return failure?.message
       return (found?.failures ?? 0) >= 2 && found?.error
     })
     assert.match(failures, error)

@@ -23,7 +23,7 @@ test('jobs show and workflows show print each attempt after its worker has gone'
   await worker.workflows.start(mailing, 'c1')
   await eventually(async () => (await worker.jobs.get(letter, id))?.status === 'failed')
   await eventually(
-    async () => (await worker.workflows.get(mailing, 'c1'))?.status === 'compensated',
+    async () => (await worker.workflows.get(mailing, 'c1'))?.status === 'failed',
   )
   await worker.drain()
 
