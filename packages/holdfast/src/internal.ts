@@ -311,6 +311,7 @@ export { FEATURES, type OperationResults, RUN_FILTERS } from './features/index.t
 export { PARKED_BY_CRASHES } from './execution/work/index.ts'
 export { JOB_SIMULATOR_SQL } from './features/jobs/index.ts'
 export {
+  describeRepair,
   timelineOf,
   type TimelineStep,
   ON_COMPENSATED,

@@ -50,7 +50,7 @@ for (const isSharded of [false, true]) {
       const { audit } = await office.admin('workflows.show', { name: 'file', id: 'first' })
       assert.deepEqual(
         audit.map(({ action }) => action),
-        ['retry', 'cancel'],
+        ['retry', 'restart', 'cancel'],
       )
     })
   }

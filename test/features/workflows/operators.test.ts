@@ -7,11 +7,8 @@ import { describe, test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { formatDetails } from '../../../packages/holdfast/src/cli/workflows/format-workflow.ts'
-import {
-  type Assumption,
-  retryRun,
-  showRun,
-} from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import { retryRun, showRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import type { Assumption } from '../../../packages/holdfast/src/features/workflows/repair-request.ts'
 import { on, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { runCli } from '../../support/command-line.ts'
 import { postgres } from '../../support/databases.ts'
@@ -279,7 +276,7 @@ describe('an operator', { concurrency: 4 }, () => {
     assert.match(await show(rig), /failed +reserve[^]*compensated +reserve/)
   })
 
-  test('cannot fail a step after the pivot, but can retry its business error', async () => {
+  test('undoes nothing by failing a step after the pivot, and can retry its business error', async () => {
     let item = 'full'
     const declared = workflow(trips, database, {
       ...options,
@@ -293,7 +290,8 @@ describe('an operator', { concurrency: 4 }, () => {
     await rig.start(declared, { id: 't1' })
     await untilStuck(rig)
 
-    await assert.rejects(retry(rig, 'failed'), /pivot/)
+    await retry(rig, 'failed')
+    await untilStuck(rig)
     item = 'corrected'
     await retry(rig)
     await rig.until(declared, 't1')

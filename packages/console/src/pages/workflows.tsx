@@ -23,6 +23,7 @@ const STATUSES = [
   'running',
   'compensating',
   'completed',
+  'failed',
   'compensated',
   'abandoned',
   'unmatched',

@@ -49,6 +49,11 @@ export interface Routes {
     WorkflowRef & Change & { assume?: 'succeeded' | 'failed'; step?: string; result?: string },
     ChangeResult
   >
+  /** With `dryRun`, the message says what would run, one line for each step. */
+  'POST /api/workflow/restart': Route<
+    WorkflowRef & Change & { allow?: 'cleanup'; dryRun?: boolean },
+    ChangeResult
+  >
   'POST /api/workflow/abandon': Route<WorkflowRef & Change, ChangeResult>
   'POST /api/workflow/cancel': Route<WorkflowRef & Change, ChangeResult>
   'GET /api/dead-letters': Route<NoParameters, { groups: DeadLetterGroup[] } & Gathered>

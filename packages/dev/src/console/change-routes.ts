@@ -5,7 +5,13 @@
  *   C1. A change to a service is audited in that service's database. A fault or a request from the
  *       explorer is audited in the console's storage before it takes effect.
  */
-import { formatDuration, type OperationResults, Parameters, plural } from 'holdfast/internal'
+import {
+  describeRepair,
+  formatDuration,
+  type OperationResults,
+  Parameters,
+  plural,
+} from 'holdfast/internal'
 import type { Fault } from './api.ts'
 import type { ConsoleContext } from './context.ts'
 import { declaredMapOf } from './declared-map.ts'
@@ -18,11 +24,12 @@ import { HOUR_MS } from './store/tallies.ts'
 import { copyAudit } from './timeline.ts'
 
 const CANCEL_MESSAGES = {
-  canceled: 'The run was canceled. Its completed steps will be undone.',
+  canceled: 'The run was canceled, with any children. Its completed steps will be undone.',
   pending: 'The pivot is in progress. The run will be compensated only if the pivot fails.',
   'too-late': 'The run has passed its pivot. It is canceled only if it starts another cycle.',
   compensating: 'The run is already being compensated.',
   compensated: 'The run has already been compensated.',
+  failed: 'The run has already failed.',
 }
 
 const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
@@ -65,13 +72,20 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
       return { message: isAssumed ? 'The outcome was recorded.' : 'The run is being retried now.' }
     },
   },
+  'POST /api/workflow/restart': {
+    parameters: [...WORKFLOW, 'allow', 'dryRun', 'reason'],
+    run: async (context, given) => {
+      const lines = describeRepair(await change(context, given, 'workflows.restart'))
+      return { message: given.flag('dryRun') ? lines.join('\n') : 'The run was restarted.' }
+    },
+  },
   'POST /api/workflow/abandon': {
     parameters: [...WORKFLOW, 'reason'],
     run: async (context, given) => {
-      const steps = await change(context, given, 'workflows.abandon')
+      const { steps } = await change(context, given, 'workflows.abandon')
       const remaining =
         steps.length === 0 ? '' : ` These steps were not undone: ${steps.join(', ')}.`
-      return { message: `The run was abandoned.${remaining}` }
+      return { message: `The run was abandoned, with any children.${remaining}` }
     },
   },
   'POST /api/workflow/cancel': {

@@ -97,6 +97,7 @@ function explain(run: StoredRun, timeline: readonly TimelineStep[]): string {
   const { status, stuckReason, error, cancelReason } = run
   const cause = run.failure?.message ?? 'no reason was recorded'
   if (status === 'completed') return 'All steps have completed.'
+  if (status === 'failed') return `It has failed, and nothing was undone: ${cause}`
   if (status === 'compensated') return `Its steps were undone: ${cause}`
   if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'

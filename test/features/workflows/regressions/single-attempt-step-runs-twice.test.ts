@@ -43,7 +43,7 @@ test('a pivot with one attempt waits for an operator after a deploy, even if it 
   assert.match(reason, /Step 'wire' needs an operator: HF_OUTCOME_UNKNOWN/)
   const retryAll = ['workflows', 'retry', 'payout', '--all', '--yes', '--reason=outage']
   const { out } = await runCli([...retryAll, 'test/features/jobs/regressions/letters'], environment)
-  assert.match(out, /Left out 1 run/)
+  assert.match(out, /Skipped 1 run/)
   assert.deepEqual(attempts, [1])
 })
 

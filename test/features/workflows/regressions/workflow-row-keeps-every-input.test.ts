@@ -132,7 +132,7 @@ for (const engine of engines) {
       const changed = { ...next, run: (w: never, input: never) => next.run(w, input) }
       await assert.rejects(rig.addInstance([changed]), /has the step 'a'/)
       assert.equal(
-        (await abandonRun(rig.trips, { name: 'trip', id: 't1' }, { actor: 'ann' })).length,
+        (await abandonRun(rig.trips, { name: 'trip', id: 't1' }, { actor: 'ann' })).steps.length,
         61,
       )
     })

@@ -1,16 +1,18 @@
 /**
- * What an operator can do to an unfinished run.
+ * What an operator can do to a run.
  */
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import { request } from '../../api/client.ts'
 import type { WorkflowDetails, WorkflowRef, WorkflowStep } from '../../api/types.ts'
 import { ConfirmButton } from '../../components/action-button.tsx'
 
-/** It renders nothing for a run that has ended. */
+/** It renders nothing for a run that has completed or was abandoned. */
 export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
   const { service, name, id, status } = workflow
-  if (status !== 'running' && status !== 'compensating') return null
   const run = { service, name, id }
+  if (status === 'failed' || status === 'compensated')
+    return <RestartButton run={run} label={status === 'failed' ? 'Retry' : 'Restart'} />
+  if (status !== 'running' && status !== 'compensating') return null
   const failing = workflow.timeline.filter(({ setback }) => setback !== undefined)
   return (
     <>
@@ -34,7 +36,7 @@ export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
           send={(reason) => request('POST /api/workflow/cancel', { ...run, reason })}
         >
           Unless <code>{id}</code> has passed its pivot, it stops, and the steps that may have taken
-          effect are compensated in reverse order. This cannot be undone.
+          effect are compensated in reverse order.
         </ConfirmButton>
       )}
       <ConfirmButton
@@ -45,9 +47,54 @@ export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
         isReasonRequired
         send={(reason) => request('POST /api/workflow/abandon', { ...run, reason })}
       >
-        The run <code>{id}</code> ends for good, and nothing is compensated. You have to finish or
-        undo its steps by hand.
+        The run <code>{id}</code> ends for good with its children, and nothing is compensated. You
+        have to finish or undo its steps by hand.
       </ConfirmButton>
+    </>
+  )
+}
+
+function RestartButton({ run, label }: { run: WorkflowRef; label: string }) {
+  return (
+    <ConfirmButton
+      label={label}
+      title={`${label} the run`}
+      fields={<RestartPreview {...run} />}
+      send={(reason) => request('POST /api/workflow/restart', { ...run, allow: 'cleanup', reason })}
+    >
+      The run <code>{run.id}</code> continues under its ID:
+    </ConfirmButton>
+  )
+}
+
+/** The form cannot be submitted before the preview has arrived, and the operator has confirmed it. */
+function RestartPreview({ service, name, id }: WorkflowRef) {
+  const [text, setText] = useState<string>()
+  const [isConfirmed, setConfirmed] = useState(false)
+  useEffect(() => {
+    const preview = { service, name, id, allow: 'cleanup', dryRun: true } as const
+    void request('POST /api/workflow/restart', preview).then(({ data, error }) =>
+      setText(data?.message ?? error),
+    )
+  }, [service, name, id])
+  return (
+    <>
+      <ul>
+        {(text ?? 'Loading…').split('\n').map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+      </ul>
+      <label class="row">
+        <input
+          type="checkbox"
+          required
+          checked={isConfirmed}
+          onClick={(event) =>
+            text === undefined ? event.preventDefault() : setConfirmed(!isConfirmed)
+          }
+        />
+        No one has acted on the failure in a way that this would repeat
+      </label>
     </>
   )
 }
@@ -105,7 +152,7 @@ function AssumeButton({ run, failing }: { run: WorkflowRef; failing: readonly Wo
       send={(reason) => request('POST /api/workflow/retry', { ...run, ...outcome, reason })}
     >
       Nothing runs again, so establish the outcome first. After a success, <code>{run.id}</code>{' '}
-      continues. After a failure, it is compensated.
+      continues. After a failure, the step throws in the workflow's function.
     </ConfirmButton>
   )
 }

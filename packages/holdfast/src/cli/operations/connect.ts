@@ -54,8 +54,13 @@ export async function runOnService<Name extends keyof OperationResults>(
   name: Name,
   parameters: object,
 ): Promise<OperationResults[Name]> {
-  if (localServices(system).includes(service))
-    return withOperations(system, service, (run) => run(name, parameters))
+  assertLocal(system, service)
+  return withOperations(system, service, (run) => run(name, parameters))
+}
+
+/** @throws HF_USAGE if a service is not in `HOLDFAST_SERVICES`. */
+export function assertLocal(system: System, service: Service): void {
+  if (localServices(system).includes(service)) return
   throw new HoldfastError('HF_USAGE', {
     detail: `the service '${service.name}' is not in HOLDFAST_SERVICES`,
   })

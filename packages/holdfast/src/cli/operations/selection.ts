@@ -27,11 +27,15 @@ export function addFilters(command: Command): Command {
 }
 
 /** Adds `--all` with its filters and its confirmation. */
-export function addSelection(command: Command, statuses: readonly string[]): Command {
+export function addSelection(
+  command: Command,
+  statuses: readonly string[],
+  confirmation = 'apply --all, which otherwise only counts',
+): Command {
   command
     .option('--all', 'all with this name that match the filters; omit the ID')
     .addOption(new Option('--status <status>', 'only those with this status').choices(statuses))
-  return addFilters(command).option('--yes', 'apply --all, which otherwise only counts')
+  return addFilters(command).option('--yes', confirmation)
 }
 
 /** `operands` is the ID, unless `all` is set, and optionally the folder. @throws HF_USAGE */

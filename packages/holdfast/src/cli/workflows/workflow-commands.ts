@@ -1,12 +1,15 @@
 /**
- * Declares the `holdfast workflows` commands. `workflows.ts` implements them and is loaded on demand.
+ * Declares the `holdfast workflows` commands. `workflows.ts` and `change-runs.ts` implement them, and are loaded
+ * on demand.
  */
 import { type Command, Option } from 'commander'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
+import type { RunAction } from './change-runs.ts'
 
 const TENANT_OPTION = ['--tenant <id>', 'the tenant of the run, unless the ID has it'] as const
 const UNFINISHED = ['stuck', 'running', 'compensating']
+const REPAIRABLE = [...UNFINISHED, 'failed', 'compensated']
 const STATUSES = [
   'unfinished',
   ...UNFINISHED,
@@ -41,33 +44,18 @@ export function addWorkflowCommands(parent: Command): void {
     .action(async (name, id, folder, options) =>
       (await workflows()).runShow(name, { id, folder }, options),
     )
-  addSelection(addChange(parent, 'retry', '[id]'), UNFINISHED)
-    .description('retry the failing steps or compensations of a run now')
-    .addOption(
-      new Option(
-        '--assume <outcome>',
-        "record an outcome instead of retrying; needs --reason. For a step, 'succeeded' continues the run and 'failed' compensates it. For a step that is being compensated, only 'succeeded' is allowed, and it means that the step has been undone",
-      ).choices(['succeeded', 'failed']),
-    )
-    .option(
-      '--result <json>',
-      'with --assume succeeded, what the step returns; write a Date as {"~date":"…"}',
-    )
-    .option('--step <name>', 'with --assume, the step, if several are failing')
-    .action(async (name, _id, _folder, options, command: Command) =>
-      (await workflows()).runRetry(name, command.args.slice(1), options),
-    )
-  addSelection(addChange(parent, 'cancel', '[id]'), UNFINISHED)
-    .description('compensate a run that has not passed its pivot')
-    .action(async (name, _id, _folder, options, command: Command) =>
-      (await workflows()).runCancel(name, command.args.slice(1), options),
-    )
-  addChange(parent, 'abandon', '<id>')
-    .description('end a run for good, without running or undoing any more steps; needs --reason')
-    .option(...TENANT_OPTION)
-    .action(async (name, id, folder, options) =>
-      (await workflows()).runAbandon(name, { id, folder }, options),
-    )
+  addRepair(addChange(parent, 'retry', REPAIRABLE)).description(
+    'continue a run that is failing, stuck or failed, with its failed children',
+  )
+  addRepair(addChange(parent, 'restart', [...REPAIRABLE, 'completed'])).description(
+    'like retry, but also run undone steps again; without --yes, show what would run',
+  )
+  addChange(parent, 'cancel', REPAIRABLE).description(
+    'compensate a run and its children, unless one has passed a pivot',
+  )
+  addChange(parent, 'abandon', UNFINISHED).description(
+    'end a run and its children for good, without running or undoing any more steps; needs --reason',
+  )
   parent
     .command('check')
     .description(
@@ -87,8 +75,43 @@ function addRunCommand(parent: Command, name: string, id: '<id>' | '[id]'): Comm
     .option(...JSON_OPTION)
 }
 
-function addChange(parent: Command, name: string, id: '<id>' | '[id]'): Command {
-  return addRunCommand(parent, name, id)
+function addChange(parent: Command, action: RunAction, statuses: readonly string[]): Command {
+  const command = addRunCommand(parent, action, '[id]')
+  const subject = action === 'restart' ? 'the restart' : '--all'
+  return addSelection(command, statuses, `apply ${subject}, which is otherwise only shown`)
     .option(...REASON_OPTION)
     .option(...BY_OPTION)
+    .action(async (name, _id, _folder, options) =>
+      (await import('./change-runs.ts')).runChange(action, name, command.args.slice(1), options),
+    )
+}
+
+function addRepair(command: Command): Command {
+  return command
+    .option(
+      '--repeat <step>',
+      'run this step again although it may have taken effect; of its children, only those that have not completed',
+      collect,
+    )
+    .option(
+      '--allow <risk>',
+      'accept a risk that a refusal has named: aborted, canceled, interrupted, cleanup or used-result',
+      collect,
+    )
+    .addOption(
+      new Option(
+        '--assume <outcome>',
+        'record the outcome of a failing step or compensation instead of running it; needs --reason',
+      ).choices(['succeeded', 'failed']),
+    )
+    .option('--step <name>', 'with --assume, the step, if several are failing or with --all')
+    .option('--correct <step>', "replace this step's saved result with --result; needs --reason")
+    .option(
+      '--result <json>',
+      'with --assume succeeded or --correct, what the step returns; write a Date as {"~date":"…"}',
+    )
+}
+
+function collect(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value]
 }

@@ -62,7 +62,7 @@ const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const NOT_RETRIED =
   'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, ' +
-  'and the failed jobs of workflows, which need `holdfast workflows retry`. ' +
+  'and the failed jobs of workflows, which need `holdfast workflows retry` or `restart`. ' +
   'Jobs that may have taken effect need their IDs, or `--error HF_OUTCOME_UNKNOWN`.'
 
 /** The operations by name. */
@@ -114,8 +114,9 @@ function explainRefusal(action: JobAction, job: JobSummary): HoldfastError {
     return usage(`${subject}: its status or its shard was changing`, 'Try again.')
   if (action === 'retry' && status === 'failed' && parent !== null)
     return usage(
-      `${subject}: its run of '${parent.name}' with the ID '${parent.runId}' may have been compensated`,
-      'Run `holdfast workflows retry` for that run.',
+      `${subject}: its run of '${parent.name}' with the ID '${parent.runId}' may have acted on the failure`,
+      'Run `holdfast workflows retry` for that run, which also runs its failed jobs again. ' +
+        'If the run was compensated or has completed, use `holdfast workflows restart`.',
     )
   if (action === 'retry' && status === 'failed')
     return usage(

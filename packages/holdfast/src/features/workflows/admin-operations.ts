@@ -16,19 +16,21 @@ import {
 import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
 import {
   abandonRun,
-  type Assumption,
+  type AbandonedRun,
   cancelAsOperator,
   listRuns,
   type OperatorCancelResult,
-  type RetriedStep,
   retryRun,
   RUN_FILTERS,
   type RunName,
+  type RunTarget,
   showRun,
   type WorkflowDetails,
   type WorkflowSummary,
 } from './admin.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
+import type { RepairReport } from './repair-report.ts'
+import { type Assumption, RISKS } from './repair-request.ts'
 import type { Task } from './states.ts'
 import { withCurrentName } from './stored-names.ts'
 import { decodeResult, encodeResult } from './values.ts'
@@ -40,19 +42,23 @@ export interface WorkflowResults {
   'workflows.show': WorkflowDetails
   /** Whether the code of the process that runs the operation can continue the stored runs. */
   'workflows.check': ReleaseCheck
-  'workflows.retry': readonly RetriedStep[]
+  'workflows.retry': RepairReport
+  'workflows.restart': RepairReport
   'workflows.cancel': OperatorCancelResult
-  /** The steps that may have had an effect and were not undone. */
-  'workflows.abandon': readonly string[]
+  'workflows.abandon': AbandonedRun
 }
 
 /** The largest page. The command line lists up to 100,000 runs, and asks for one more to see if others follow. */
 const LIMIT_MAX = 100_001
 
+/** Names one run. With `bulk`, a filter has selected the run, and `status` and `error` are checked again. */
+const TARGET = ['name', 'id', 'bulk', 'status', 'error']
+const REPAIR = [...TARGET, 'assume', 'step', 'correct', 'result', 'repeat', 'allow', 'dryRun']
+
 /** The operations by name. */
 export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.list': list(
-    ['name', 'id', 'status', 'tenant', 'error', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
+    [...TARGET, 'tenant', 'limit', 'beforeMs', 'beforeName', 'beforeId'],
     listRecent,
   ),
   'workflows.show': read(['name', 'id'], async (call) => {
@@ -82,19 +88,17 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
       otherWorkflows: [],
     },
   },
-  'workflows.retry': change(['name', 'id', 'assume', 'result', 'step'], async (call) => {
-    const run = { ...nameOf(call), assumption: readAssumption(call) }
-    return retryRun(await findOwner(call), run, call.operator)
-  }),
-  'workflows.cancel': change(['name', 'id'], async (call) =>
-    cancelAsOperator(await findOwner(call), nameOf(call), call.operator),
+  'workflows.retry': change(REPAIR, (call) => repair(call, false)),
+  'workflows.restart': change(REPAIR, (call) => repair(call, true)),
+  'workflows.cancel': change(TARGET, async (call) =>
+    cancelAsOperator(await findOwner(call), targetOf(call), call.operator),
   ),
-  'workflows.abandon': change(['name', 'id'], async (call) => {
+  'workflows.abandon': change(TARGET, async (call) => {
     assertReason(
       call,
       "abandoning a run needs --reason, which says what happens to its steps' effects",
     )
-    return abandonRun(await findOwner(call), nameOf(call), call.operator)
+    return abandonRun(await findOwner(call), targetOf(call), call.operator)
   }),
 }
 
@@ -106,6 +110,7 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
     status: parameters.oneOf('status', RUN_FILTERS),
     tenant: parameters.optionalText('tenant'),
     error: parameters.optionalText('error'),
+    includesMoving: parameters.flag('bulk') === true,
     limit: Math.floor(parameters.number('limit', 1, LIMIT_MAX) ?? 50),
     before: {
       startedAtMs: parameters.number('beforeMs') ?? Number.MAX_SAFE_INTEGER,
@@ -136,15 +141,64 @@ function nameOf({ parameters }: OperationCall): RunName {
   return { name: parameters.text('name'), id: parameters.text('id') }
 }
 
-function readAssumption(call: OperationCall): Assumption | undefined {
+function targetOf(call: OperationCall): RunTarget {
   const { parameters } = call
-  const outcome = parameters.oneOf('assume', ['succeeded', 'failed'])
-  const [json, step] = [parameters.optionalText('result'), parameters.optionalText('step')]
-  if (outcome !== 'succeeded' && json !== undefined)
-    throw usageError('--result needs --assume succeeded')
-  if (outcome === undefined && step !== undefined) throw usageError('--step needs --assume')
+  const [status, error] = [
+    parameters.oneOf('status', RUN_FILTERS),
+    parameters.optionalText('error'),
+  ]
+  const isBulk = parameters.flag('bulk') === true || (status ?? error) !== undefined
+  return { ...nameOf(call), filter: isBulk ? { status, error } : undefined }
+}
+
+async function repair(call: OperationCall, isRestart: boolean): Promise<RepairReport> {
+  const target = targetOf(call)
+  const allow = readList(call, 'allow').map((given) => {
+    const risk = RISKS.find((each) => each === given)
+    if (risk === undefined) throw usageError(`--allow must be one of ${RISKS.join(', ')}`)
+    return risk
+  })
+  // As with jobs, an operator who selects interrupted work by its error means to repeat it.
+  if (target.filter?.error === 'HF_OUTCOME_UNKNOWN') allow.push('interrupted')
+  const request = {
+    ...target,
+    isRestart,
+    allow,
+    repeat: readList(call, 'repeat'),
+    assumption: readAssumption(call, target),
+    isDryRun: call.parameters.flag('dryRun') === true,
+    repeatableJobs: call.service.jobs.flatMap(({ name, retry }) =>
+      retry.maxAttempts > 1 ? name : [],
+    ),
+  }
+  return retryRun(await findOwner(call), request, call.operator)
+}
+
+function readList({ parameters }: OperationCall, name: string): string[] {
+  const values: unknown[] = [parameters.raw(name) ?? []].flat()
+  if (values.every((each) => typeof each === 'string')) return values
+  throw usageError(`the parameter '${name}' must be a list of names`)
+}
+
+function readAssumption(call: OperationCall, { filter }: RunTarget): Assumption | undefined {
+  const { parameters } = call
+  const assumed = parameters.oneOf('assume', ['succeeded', 'failed'])
+  const [json, named, corrected] = ['result', 'step', 'correct'].map((each) =>
+    parameters.optionalText(each),
+  )
+  if (corrected !== undefined && (assumed !== undefined || json === undefined))
+    throw usageError('--correct needs --result, and cannot be combined with --assume')
+  if (assumed !== 'succeeded' && corrected === undefined && json !== undefined)
+    throw usageError('--result needs --assume succeeded or --correct')
+  if (assumed === undefined && named !== undefined) throw usageError('--step needs --assume')
+  const outcome = corrected === undefined ? assumed : 'corrected'
   if (outcome === undefined) return undefined
-  assertReason(call, '--assume needs --reason, which says how you established the outcome')
+  const [option, step] = [assumed === undefined ? '--correct' : '--assume', corrected ?? named]
+  assertReason(call, `${option} needs --reason, which says how you established the outcome`)
+  if (filter !== undefined && step === undefined && !filter.error)
+    throw usageError(
+      '--assume with --all needs --step or --error, which says what you have checked',
+    )
   try {
     return {
       outcome,

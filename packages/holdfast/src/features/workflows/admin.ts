@@ -14,7 +14,7 @@ import {
   type Transaction,
 } from '../../db/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
-import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, RETRY_SQL } from '../../execution/work/index.ts'
+import { CANCEL_SQL } from '../../execution/work/index.ts'
 import {
   type CancelWorkflowResult,
   type JobProgress,
@@ -22,12 +22,26 @@ import {
   type WorkflowStatus,
 } from '../../model/index.ts'
 import { withoutMarks } from '../../model/serialization/index.ts'
-import { cancelRun, type RunKey, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
-import type { Journal } from './journal.ts'
+import { queryIn } from './children.ts'
+import { cancelRun, IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import type { PendingEvent } from './planner.ts'
-import { type Entry, mayHaveEffect, taskOf } from './states.ts'
+import type { RepairReport } from './repair-report.ts'
+import { type RepairOptions, RepairRefused } from './repair-request.ts'
+import {
+  assertAwaited,
+  IN_FLIGHT,
+  IN_FLIGHT_FIX,
+  lockLevels,
+  readTree,
+  ROW_COLUMNS,
+  saveRepairs,
+  type StoredRow,
+} from './repair-store.ts'
+import { hasRunEnded, planRepair } from './repair.ts'
+import { type Entry, mayHaveEffect } from './states.ts'
 import { selectArchive } from './store.ts'
-import { type Checkpoint, toJournal, toStoredPhase, writeCheckpoint } from './stored-journal.ts'
+import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
+import { abandonDescendants, CANCELED_BY_PARENT, lockAllBelow, type Query } from './tree.ts'
 
 /** Identifies a run. `id` includes the tenant, as in `@acme/trip-17`. */
 export interface RunName {
@@ -48,8 +62,6 @@ export interface WorkflowSummary extends RunName {
   /** The last error of a step in progress, or why the run is parked or was compensated. */
   readonly error: string | null
   readonly stuckReason: string | null
-  /** True if a step with one attempt may have taken effect, and waits for an operator to find out. */
-  readonly isOutcomeUnknown?: boolean
   /** The number of events that no wait has taken. */
   readonly events: number
   /** The trace that started the run, to which its steps belong. */
@@ -103,6 +115,13 @@ export interface RunFilter {
   /** The last run of the previous page. */
   readonly before: RunName & { readonly startedAtMs: number }
   readonly limit: number
+  /** True to list a run on every shard that has a copy, because no shard owns it at one point of a move. */
+  readonly includesMoving?: boolean
+}
+
+/** The run that an action is for. If a `filter` has selected it, the action checks that again under the row's lock. */
+export interface RunTarget extends RunName {
+  readonly filter?: Pick<RunFilter, 'status' | 'error'> | undefined
 }
 
 const TIMEOUT = { timeoutMs: 30_000 }
@@ -115,12 +134,21 @@ const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 /** The columns of a `WorkflowSummary`. */
 const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, tenant, key, error, progress,
   ${STUCK_REASON_SQL} as "stuckReason",
-  ${IS_OUTCOME_UNKNOWN_SQL} as "isOutcomeUnknown",
   coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,
   (select count(*)::int from hf.workflow_event where run = job.id) as events,
   split_part(context->>'traceparent', '-', 2) as "traceId",
   ${epochMs('enqueued_at')} as "startedAtMs",
   case when status in ('scheduled', 'ready') then ${epochMs('wake_at')} end as "wakeAtMs"`
+
+/** Matches the row `job` by its status and a part of its error. A parameter that is null matches every run. */
+const matchesSql = (status: string, error: string): string => `
+  case ${status}::text
+    when 'unfinished' then expires_at is null
+    when 'stuck' then ${STUCK_REASON_SQL} is not null
+    when 'unmatched' then expires_at is not null and exists (select from hf.workflow_event where run = job.id)
+    else ${status} is null or ${STATUS_SQL} = ${status}
+  end
+  and (${error}::text is null or strpos(error, ${error}) > 0)`
 
 /**
  * Selects a page of runs, newest first.
@@ -128,6 +156,7 @@ const SUMMARY = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status, ten
  * - $1 to $5: the workflow, the ID, the status, the account and a part of the error. Null matches every run.
  * - $6, $7, $8: the start, the workflow and the ID of the last run of the previous page.
  * - $9: the size of the page.
+ * - $10: true to include the runs that this shard does not own.
  */
 const LIST = `
   select ${SUMMARY}
@@ -137,15 +166,9 @@ const LIST = `
     where run_id is not null
       and ($1::text is null or name = '${WORKFLOW_JOB_PREFIX}' || $1)
       and ($2::text is null or run_id = $2)
-      and case $3::text
-        when 'unfinished' then expires_at is null
-        when 'stuck' then ${STUCK_REASON_SQL} is not null
-        when 'unmatched' then expires_at is not null and exists (select from hf.workflow_event where run = job.id)
-        else $3 is null or ${STATUS_SQL} = $3
-      end
+      and ${matchesSql('$3', '$5')}
       and ($4::text is null or account = $4)
-      and ($5::text is null or strpos(error, $5) > 0)
-      and ${isOwnedSql()}
+      and ($10::boolean or ${isOwnedSql()})
       and (${epochMs('enqueued_at')}, ${NAME_SQL}, run_id) < ($6::float8, $7, $8)
     order by ${epochMs('enqueued_at')} desc, name desc, run_id desc
     limit $9
@@ -167,6 +190,7 @@ export async function listRuns(database: Database, filter: RunFilter): Promise<W
     before.name,
     before.id,
     limit,
+    filter.includesMoving ?? false,
   ]
   return (
     await database.query<WorkflowSummary>(
@@ -237,230 +261,189 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
   }
 }
 
-interface LockedRun {
-  readonly key: RunKey
-  readonly status: WorkflowSummary['status']
-  readonly queueStatus: string
-  readonly isCanceled: boolean
-  readonly journal: Journal
-  readonly nowMs: number
+interface SelectedRun extends StoredRow {
+  readonly isMatch: boolean | null
+  readonly isStuck: boolean
 }
 
-/**
- * Changes a run while its row is locked, so that no worker can save the run meanwhile. `change` returns its
- * result, and the action for the audit log unless it has changed nothing.
- */
+/** Selects a `SelectedRun`. $1 and $2 are those of `HAS_NAME`, and $3 and $4 the status and the error of a filter. */
+const SELECT_RUN = `
+  select ${ROW_COLUMNS},
+    ${matchesSql('$3', '$4')} as "isMatch",
+    ${STUCK_REASON_SQL} is not null as "isStuck"
+  from hf.job as job
+  where ${HAS_NAME}
+    and status <> 'unmatched'
+    and not ${IS_EXPIRED}`
+
+interface Change<T> {
+  /** Locks the descendants that the change needs, which precede the run (T2 in `tree.ts`). */
+  lockChildren(query: Query, run: StoredRow): Promise<unknown>
+  /** Returns its result, and the action for the audit log unless it has changed nothing. */
+  apply(
+    tx: Transaction,
+    run: SelectedRun,
+  ): Promise<readonly [result: T, action: string | undefined]>
+}
+
+/** Changes a run while its row is locked, so that no worker can save the run meanwhile. */
 async function changeRun<T>(
   database: Database,
-  run: RunName,
+  run: RunTarget,
   operator: Operator,
-  change: (
-    tx: Transaction,
-    locked: LockedRun,
-  ) => Promise<readonly [result: T, action: string | undefined]>,
+  change: Change<T>,
 ): Promise<T> {
+  const { name, id, filter } = run
   return database.transaction(TIMEOUT, async (tx) => {
-    const { name, id } = run
-    await tx.query(`select from hf.job where ${HAS_NAME} for no key update`, [name, id])
-    const {
-      rows: [row],
-    } = await tx.query<Omit<LockedRun, 'journal'> & StoredJournal>(
-      `select json_build_array(name, tenant, id) as key,
-         ${STATUS_SQL} as status,
-         status as "queueStatus",
-         ${JOURNAL},
-         cancel_reason is not null as "isCanceled",
-         ${epochMs('clock_timestamp()')} as "nowMs"
-       from hf.job
-       where ${HAS_NAME}
-         and status <> 'unmatched'`,
-      [name, id],
-    )
-    if (row === undefined) throw notFound(run)
-    const [result, action] = await change(tx, {
-      ...row,
-      journal: toJournal(row.checkpoint, row.archive),
-    })
-    if (action !== undefined)
-      tx.beforeCommit(auditStatement(operator, { kind: 'workflow', name, item: id, action }))
-    return result
+    const read = async (): Promise<SelectedRun> => {
+      const params = [name, id, filter?.status ?? null, filter?.error ?? null]
+      const [row] = (await tx.query<SelectedRun>(SELECT_RUN, params)).rows
+      if (row === undefined) throw notFound(run)
+      return row
+    }
+    try {
+      await change.lockChildren(queryIn(tx), await read())
+      await tx.query(`select from hf.job where ${HAS_NAME} for no key update`, [name, id])
+      const row = await read()
+      if (row.isMatch !== true)
+        throw refuse(run, 'no longer matches the filter', `It is ${row.status}.`)
+      const [result, action] = await change.apply(tx, row)
+      if (action !== undefined)
+        tx.beforeCommit(auditStatement(operator, { kind: 'workflow', name, item: id, action }))
+      return result
+    } catch (error) {
+      throw error instanceof RepairRefused ? refuse(run, error.message, error.fix) : error
+    }
   })
 }
 
-/**
- * The result of a cancellation. `compensating` and `compensated` mean that the run had already decided to
- * compensate.
- */
+async function lockUnfinished(query: Query, { checkpoint, archive }: StoredRow): Promise<void> {
+  await lockAllBelow(query, toJournal(checkpoint, archive))
+}
+
+/** The result of a cancellation. A status means that the run had already stopped going forward. */
 export type OperatorCancelResult =
   | Exclude<CancelWorkflowResult, 'not-found'>
   | 'compensating'
   | 'compensated'
+  | 'failed'
 
-/** Cancels a run. @throws HF_USAGE if it has completed or was abandoned. */
+/**
+ * Cancels a run and its descendants. For a run that has already failed, that only keeps it out of repairs by filter.
+ *
+ * @throws HF_USAGE if it has completed or was abandoned.
+ */
 export function cancelAsOperator(
   database: Database,
-  run: RunName,
+  run: RunTarget,
   operator: Operator,
 ): Promise<OperatorCancelResult> {
-  return changeRun<OperatorCancelResult>(
-    database,
-    run,
-    operator,
-    async (tx, { key, status, isCanceled }) => {
-      if (status === 'compensating' || status === 'compensated') return [status, undefined]
-      assertUnfinished(run, status)
+  return changeRun<OperatorCancelResult>(database, run, operator, {
+    lockChildren: lockUnfinished,
+    async apply(tx, { key, status, cancelReason }) {
+      if (status === 'completed' || status === 'abandoned') throw alreadyEnded(run, status)
       const result = await cancelRun(
         tx,
         key,
         `Canceled by ${operator.actor}${operator.reason ? `: ${operator.reason}` : ''}`,
       )
       if (result === 'not-found') throw notFound(run)
-      return [result, isCanceled ? undefined : 'cancel']
+      const isNew = cancelReason === null || cancelReason.startsWith(CANCELED_BY_PARENT)
+      return [status === 'running' ? result : status, isNew ? 'cancel' : undefined]
     },
-  )
-}
-
-/** Ends a run without running or compensating anything more. Returns the steps whose effects may remain. */
-export function abandonRun(
-  database: Database,
-  run: RunName,
-  operator: Operator,
-): Promise<readonly string[]> {
-  return changeRun(database, run, operator, async (tx, { status, journal }) => {
-    assertUnfinished(run, status)
-    await tx.query(`update hf.job set ${CANCEL_SQL} where ${HAS_NAME}`, [run.name, run.id])
-    const remaining = journal.entries
-      .filter(mayHaveEffect)
-      .toSorted((one, other) => one.position - other.position)
-    return [remaining.map(({ name }) => name), 'abandon']
   })
 }
 
-/** What an operator knows about a failing step. `result` is the text from `encodeResult`. */
-export interface Assumption {
-  readonly outcome: 'succeeded' | 'failed'
-  readonly result: string | undefined
-  /** Needed if several steps are failing. */
-  readonly step: string | undefined
+/** What is left of a run that was abandoned. */
+export interface AbandonedRun {
+  /** The steps that may have had an effect and were not undone. */
+  readonly steps: readonly string[]
+  /** The number of unfinished runs and jobs among its descendants, which have ended with it. */
+  readonly children: number
 }
 
-/** A step that an operator has continued. */
-export interface RetriedStep {
-  readonly name: string
-  readonly isCompensation: boolean
+/** Ends a run and its descendants, without running or compensating anything more. */
+export function abandonRun(
+  database: Database,
+  run: RunTarget,
+  operator: Operator,
+): Promise<AbandonedRun> {
+  return changeRun<AbandonedRun>(database, run, operator, {
+    lockChildren: lockUnfinished,
+    async apply(tx, row) {
+      if (hasRunEnded(row)) throw alreadyEnded(run, row.status)
+      await tx.query(`update hf.job set ${CANCEL_SQL} where ${HAS_NAME}`, [run.name, run.id])
+      const journal = toJournal(row.checkpoint, row.archive)
+      const children = await abandonDescendants(queryIn(tx), journal)
+      const remaining = journal.entries
+        .filter(mayHaveEffect)
+        .toSorted((one, other) => one.position - other.position)
+      return [{ steps: remaining.map(({ name }) => name), children }, 'abandon']
+    },
+  })
 }
 
 /**
- * Retries the failing steps of a run now, and returns them. With an assumption, one step is recorded with that outcome
- * instead. If it is being compensated, the outcome is that of its compensation.
+ * Continues a run that is failing, stuck or has ended, by the rules of `repair.ts`. A dry run only returns the report.
  *
- * @throws HF_USAGE if the run does not exist, has ended, has a worker, or is neither failing nor parked.
+ * @throws HF_USAGE if the run does not exist, has a worker, has nothing to repair, or is not safe to continue.
  */
 export function retryRun(
   database: Database,
-  run: RunName & { readonly assumption?: Assumption | undefined },
+  run: RunTarget & RepairOptions & { readonly isDryRun?: boolean },
   operator: Operator,
-): Promise<readonly RetriedStep[]> {
-  return changeRun(database, run, operator, async (tx, locked) => {
-    const { journal, status, queueStatus } = locked
-    const { assumption } = run
-    assertUnfinished(run, status)
-    if (queueStatus === 'running')
-      throw refuse(
-        run,
-        'has an attempt in flight',
-        'Try again. If it keeps running, pause the workflow with `holdfast overrides set`.',
-      )
-    const failing = journal.failing
-      .map(({ entry }) => entry)
-      .filter(({ name }) => name === (assumption?.step ?? name))
-    const [first] = failing
-    if (first === undefined && (queueStatus !== 'parked' || assumption !== undefined))
-      throw refuse(
-        run,
-        'has no such failing step',
-        'Run `holdfast workflows show` to see what it waits for.',
-      )
-    if (assumption === undefined || first === undefined)
-      for (const each of failing) reset(journal, each)
-    else if (failing.length === 1) assume(run, locked, first, assumption)
-    else throw refuse(run, 'has several failing steps', 'Name one with `--step`.')
-    await tx.query(
-      `update hf.job set checkpoint = $3::text::json, error = null, ${RETRY_SQL} where ${HAS_NAME}`,
-      [run.name, run.id, writeCheckpoint(journal)],
-    )
-    const steps = failing.map(({ name, undo }) => ({
-      name,
-      isCompensation: undo !== undefined,
-    }))
-    const subject = `${first?.undo ? 'the compensation of ' : ''}'${first?.name}'`
-    return [
-      steps,
-      assumption === undefined ? 'retry' : `assume that ${subject} ${assumption.outcome}`,
-    ]
+): Promise<RepairReport> {
+  const { repeat = [], isDryRun = false } = run
+  return changeRun<RepairReport>(database, run, operator, {
+    lockChildren: async (query, row) =>
+      lockLevels(query, (await readTree(query, row, { repeat, locks: false })).levels),
+    async apply(tx, row) {
+      const query = queryIn(tx)
+      if (hasRunEnded(row)) await assertAwaited(query, row)
+      else if (row.isHeld) throw refuse(run, IN_FLIGHT, IN_FLIGHT_FIX)
+      const { tree } = await readTree(query, row, { repeat, locks: true })
+      const { repairs, report } = planRepair(tree, {
+        ...run,
+        isBulk: run.filter !== undefined,
+        nowMs: row.nowMs,
+      })
+      const isIdle = report.steps.length === 0 && !['failed', 'compensated'].includes(row.status)
+      if (isIdle && !row.isStuck)
+        throw refuse(
+          run,
+          'has no failing step',
+          'Run `holdfast workflows show` to see what it waits for. Retry an unfinished child by its own ID.',
+        )
+      if (!isDryRun) await saveRepairs(query, repairs, row.nowMs)
+      const notes = isIdle
+        ? [...report.notes, 'It becomes stuck again unless the cause has been removed.']
+        : report.notes
+      return [{ ...report, notes }, isDryRun ? undefined : describeAction(run, report)]
+    },
   })
 }
 
-/**
- * Clears the failed attempts of a step or of its compensation, so that it runs again at once.
- *
- * A call that received a business error gets a new `generation`, and with it a new idempotency key, because
- * the old key would only return the same error. The exception is a compensation that the callee declares,
- * which finds its call by the key. For a step with children, the new generation retries the failed jobs.
- */
-function reset(journal: Journal, entry: Entry): void {
-  const { effect, input, state } = taskOf(entry)
-  if (state === 'sleeping' || state === 'running') return
-  const isRefused = effect === 'refused' && (entry.undo === undefined || input !== undefined)
-  const isNew = isRefused || (entry.undo === undefined && entry.children !== undefined)
-  const next = { state: 'ready', setback: undefined, effect: isRefused ? 'none' : effect } as const
-  journal.move({ ...entry, generation: entry.generation + Number(isNew) }, next)
+/** Describes a repair for the audit log. It names no result, because a read-only token can read that log. */
+function describeAction(
+  { assumption, isRestart, repeat = [], allow = [] }: RepairOptions,
+  { steps }: RepairReport,
+): string {
+  const step = steps.find(({ change }) => change === assumption?.outcome)
+  const subject = `${step?.isCompensation ? 'the compensation of ' : ''}'${step?.name}'`
+  const parts = [
+    isRestart ? 'restart' : step === undefined && 'retry',
+    step &&
+      (step.change === 'corrected'
+        ? `correct the result of ${subject}`
+        : `assume that ${subject} ${step.change}`),
+    ...repeat.map((name) => `repeating '${name}'`),
+    ...allow.map((risk) => `allowing ${risk}`),
+  ]
+  return toStoredText(parts.filter(Boolean).join(', '))
 }
 
-/** Records the outcome that an operator has established for a step, without running the step. */
-function assume(
-  run: RunName,
-  { journal, nowMs }: LockedRun,
-  entry: Entry,
-  { outcome, result }: Assumption,
-): void {
-  const { name, undo, kind } = entry
-  const { failure } = journal
-  const byHand = 'Do the work by hand, and use `--assume succeeded`.'
-  const ended = { setback: undefined, endedAtMs: nowMs, isAssumed: true }
-  if (kind === 'wait')
-    throw refuse(run, `waits in step '${name}'`, 'Send it an event that it can read.')
-  if (outcome === 'failed') {
-    if (undo !== undefined || failure !== undefined)
-      throw refuse(run, 'is already being compensated', byHand)
-    const stored = {
-      reason: 'failed',
-      step: name,
-      message: 'An operator recorded that it failed',
-    } as const
-    journal.move(entry, {
-      ...ended,
-      state: 'failed',
-      failure: stored,
-      ...(entry.isPivot && { effect: 'refused' }),
-    })
-  } else if (undo !== undefined) {
-    journal.move(entry, { ...ended, state: 'succeeded', output: '', effect: 'possible' })
-  } else if (result === undefined && failure === undefined) {
-    throw refuse(
-      run,
-      `needs the result of step '${name}'`,
-      'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
-        'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
-    )
-  } else {
-    journal.move(entry, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
-  }
-}
-
-function assertUnfinished(run: RunName, status: LockedRun['status']): void {
-  if (status !== 'running' && status !== 'compensating')
-    throw refuse(run, `has already ended as ${status}`, 'Nothing was changed.')
+function alreadyEnded(run: RunName, status: WorkflowStatus): HoldfastError {
+  return refuse(run, `has already ended as ${status}`, 'Nothing was changed.')
 }
 
 function notFound(run: RunName): HoldfastError {

@@ -15,7 +15,7 @@ import { type Database, queryByIndex, type Transaction } from '../../db/index.ts
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { usesReceipts } from '../../execution/index.ts'
-import { CANCEL_SQL, RETRY_SQL, setStatusSql } from '../../execution/work/index.ts'
+import { CANCEL_SQL, setStatusSql } from '../../execution/work/index.ts'
 import { describeIssues } from '../../model/index.ts'
 import {
   capture,
@@ -38,6 +38,7 @@ import {
 import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
 import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
+import { type InputOf, reviveChildren } from './repaired-children.ts'
 import { type ChildRequest, runAsCaller } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
 import { type Children, type PivotState, taskOf } from './states.ts'
@@ -96,10 +97,6 @@ const UNDO_RUNS = changeSql(
   `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
   `= ${completed}`,
 )
-
-/** Turns canceled jobs into failed ones, so that `RETRY_JOBS` runs them again too. */
-const REOPEN_JOBS = changeSql(`is_canceled = false, status = 'failed'`, `= ${failed}`)
-const RETRY_JOBS = changeSql(RETRY_SQL, `= ${failed}`)
 
 /**
  * Selects the newest failed child, and counts the failed children up to $2. It reads the checkpoint only of a run.
@@ -203,12 +200,15 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
     generation: entry.generation || undefined,
   }
   if (look.isCompensation) return undo(look, access, children)
-  // A new generation means that an operator has retried the step, which retries its failed jobs.
-  if (request.workflow === undefined && children.generation !== entry.children?.generation) {
-    await query(look, REOPEN_JOBS)
-    const { rowCount } = await query(look, RETRY_JOBS)
+  // A new generation means that an operator has repaired the step.
+  if (entry.children !== undefined && children.generation !== entry.children.generation) {
+    const hasMore = await reviveChildren(
+      queryIn(tx),
+      children.key,
+      await matchItems(look, access, children),
+    )
     await access.onChange('enqueued', [])
-    if (rowCount === PAGE_ITEMS)
+    if (hasMore)
       return { kind: 'waiting', children: { ...children, generation: entry.children?.generation } }
   }
   return proceed(look, children.isExhausted ? children : await startMore(look, access, children))
@@ -218,7 +218,8 @@ function query<Row>({ tx, parent }: ChildLook, text: string, ...params: unknown[
   return queryIn(tx)<Row>(text, [parent.key, ...params])
 }
 
-function queryIn(tx: Transaction): Query {
+/** Runs statements in a transaction, with plans that use indexes. */
+export function queryIn(tx: Transaction): Query {
   return (text, params) =>
     queryByIndex({ queryAll: (all) => tx.frameworkQueryAll(all) }, { text, params })
 }
@@ -367,6 +368,50 @@ function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
   }
 }
 
+/**
+ * Returns a child's idempotency key, which depends on both the position and the content of its item. Two items can be
+ * equal, and after a restore another item can have the same position.
+ */
+function keyOfItem(look: ChildLook, position: number, item: unknown): string {
+  return deriveKey(look.parent.key, position, withoutMarks(textOf(look, item, captureForKey)))
+}
+
+const ITEMS_CHANGED =
+  'its items or their IDs have changed since it started its children, so the repair cannot continue them. ' +
+  'Derive them from values that do not change, or cancel the run and start one with another ID'
+
+/**
+ * Finds the current item of each repaired child. A run is recognized by its ID, and one of several jobs by its key.
+ * Items that do not match the children are a mistake, because new children could repeat the effects of the old ones.
+ */
+async function matchItems(
+  look: ChildLook,
+  access: JobAccess,
+  children: Children,
+): Promise<InputOf> {
+  const { items, kind, job, workflow } = look.request
+  if (typeof items === 'function' || (kind === 'fanOut' && !children.mayHaveNewItems))
+    return () => undefined
+  if (children.isExhausted && items.length !== children.started + children.invalid)
+    throw invalidValue(ITEMS_CHANGED)
+  const runs = workflow && look.runtime.open(look.serviceContext, look.tx, workflow)
+  const inputs = new Map<string, string | undefined>()
+  for (const [position, input] of items.entries()) {
+    const key = keyOfItem(look, position, input)
+    // An invalid item has no child.
+    const row = await (runs ? toRunRow(runs, input, key) : toJobRow(access, { input }, 0)).catch(
+      () => undefined,
+    )
+    if (row !== undefined)
+      inputs.set('run_id' in row ? row.run_id : kind === 'child' ? '' : key, row.input)
+  }
+  return ({ id, idempotencyKey }) => {
+    const name = runs ? id : kind === 'child' ? '' : idempotencyKey
+    if (!inputs.has(name)) throw invalidValue(ITEMS_CHANGED)
+    return { input: inputs.get(name), version: job.version }
+  }
+}
+
 /** Returns the errors of the items that were not started. */
 async function start(
   look: ChildLook,
@@ -386,10 +431,7 @@ async function start(
   ): Promise<Row[]> => {
     const rows: Row[] = []
     for (const [index, input] of inputs.entries()) {
-      // A child's idempotency key depends on both the position and the content of its item. Two items can be
-      // equal, and after a restore another item can have the same position.
-      const text = withoutMarks(textOf(look, input, captureForKey))
-      const key = deriveKey(parent.key, started + invalid + index, text)
+      const key = keyOfItem(look, started + invalid + index, input)
       await toRow(input, key).then(
         (row) => rows.push(row),
         (error: unknown) => errors.push(error),

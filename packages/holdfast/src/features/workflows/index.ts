@@ -10,6 +10,8 @@ export { createWorkflowWriter, IS_EXPIRED, keyOf, STATUS_SQL } from './client.ts
 export { workflowsFeature } from './feature.ts'
 export { ON_COMPENSATED } from './journal.ts'
 export { checkRelease, describeUncheckedSteps } from './releases.ts'
+export { describeRepair } from './repair-report.ts'
+export { IN_FLIGHT } from './repair-store.ts'
 export { reportUnreplayable } from './replay.ts'
 export { workflowRuntimeOf } from './runtime.ts'
 export type { Entry } from './states.ts'

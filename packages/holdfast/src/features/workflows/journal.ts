@@ -205,6 +205,13 @@ export class Journal {
     this.enter({ state: 'ended', failure, hasUndone })
   }
 
+  /** Lets a run that has ended with a failure go forward again. `onCompensated` then runs for its next failure. */
+  reopen(): void {
+    this.enter({ state: 'reversible' })
+    this.#entries.delete(ON_COMPENSATED)
+    this.#list = undefined
+  }
+
   /** Notes that the function receives the outcome of a step now, and returns the new entry. */
   deliver(entry: Entry): Entry {
     const order = 1 + this.entries.reduce((last, each) => Math.max(last, orderOf(each)), -1)

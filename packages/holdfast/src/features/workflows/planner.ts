@@ -790,7 +790,10 @@ class Planner {
     // The entry is fixed once the step may have had an effect, or was refused. Until then it is rebuilt for
     // each attempt, so that a corrected release can still change the step.
     if (known?.step.effect === 'none') {
-      const { step, generation, startedAtMs, children } = known
+      const { step, generation, children } = known
+      // A step that a repair has reopened begins now.
+      const startedAtMs =
+        step.state === 'ready' ? this.#circumstances.now.earliestMs : known.startedAtMs
       entry = { ...this.#create(request), step, generation, startedAtMs, children }
     }
     let sent: Partial<Attempts> | undefined = {}

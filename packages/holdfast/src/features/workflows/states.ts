@@ -164,6 +164,8 @@ export interface Children {
   readonly after?: { readonly text: string; readonly version: number } | undefined
   /** The step's `generation` at its last look. A difference means that an operator has retried the step since. */
   readonly generation?: number | undefined
+  /** True if a repair has changed an earlier step, whose result the items may depend on. */
+  readonly mayHaveNewItems?: boolean | undefined
   /** Set if the step has found a pivot among its descendants. */
   readonly pivot?: PivotState | undefined
 }

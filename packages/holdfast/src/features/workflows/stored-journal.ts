@@ -79,6 +79,13 @@ export interface Checkpoint extends Header, StoredPhase {
 /** The fields that describe one save, and are not part of the journal. */
 export type SaveFields = Pick<Checkpoint, 'digest' | 'parkedBySave' | 'savedBy'>
 
+/**
+ * Follows the stored `target` of a step with a later generation. Version 0.2 would run such a step with the key of the
+ * effect that was undone. It does not find this target in the function, and so leaves the run to a newer worker.
+ * Only for a call does it derive the key from the generation.
+ */
+const REPAIRED = ' (repaired)'
+
 /** Parses a checkpoint, and the JSON array of the archived entries. */
 export function toJournal(checkpoint: string | null, archive: string | null): Journal {
   const parsed: Checkpoint = JSON.parse(checkpoint ?? '{"cycle":0}')
@@ -146,7 +153,6 @@ function readEntry(stored: StoredEntry): Entry {
   const {
     name,
     kind,
-    target,
     isPivot,
     compensation,
     position,
@@ -154,6 +160,7 @@ function readEntry(stored: StoredEntry): Entry {
     generation = 0,
     children,
   } = stored
+  const target = stored.target?.replace(REPAIRED, '') || undefined
   const undo = readUndo(stored)
   const step = {
     ...readAttempts(stored),
@@ -244,6 +251,8 @@ function toStoredEntry(entry: Entry): StoredEntry {
   const task = taskOf(entry)
   return {
     ...identity,
+    target:
+      generation > 0 && entry.kind !== 'call' ? (entry.target ?? '') + REPAIRED : entry.target,
     ...toStoredAttempts(step),
     generation: generation || undefined,
     assumed: assumptionOf(entry),

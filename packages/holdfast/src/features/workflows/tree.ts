@@ -13,7 +13,7 @@
  * the pivots that version 0.2 has recorded would be missed.
  */
 import { assert } from '../../base/errors/index.ts'
-import { CRASHES_PARKED } from '../../execution/work/index.ts'
+import { CANCEL_SQL, CRASHES_PARKED } from '../../execution/work/index.ts'
 import { type Rows, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
@@ -113,6 +113,52 @@ const CANCEL_LEVEL = `
     returning name
   )
   select distinct name from canceled`
+
+/** Ends the unfinished runs and jobs of one level. */
+const ABANDON_LEVEL = `
+  update hf.job
+  set ${CANCEL_SQL}
+  where ${IS_IN_LEVEL_SQL}
+    and ${CHILD_STATE_SQL} <= ${CHILD_STATES.canceling}
+    and not is_canceled`
+
+/** Selects the keys of all steps with which the runs of one level have started workflows or jobs. */
+const SELECT_NEXT_LEVEL = `
+  select distinct entry->'children'->>'key' as key
+  from hf.job as job,
+    lateral (
+      -- The checkpoint of a job holds application data.
+      select json_array_elements(case when run_id is not null then job.checkpoint->'entries' end)
+      union all
+      select entry from hf.workflow_step where run = job.id
+    ) as journal(entry)
+  where ${IS_IN_LEVEL_SQL}
+    and entry->'children' is not null`
+
+/** Yields the levels of runs and jobs below a run. It reads each level after the caller has handled the one above. */
+async function* levelsBelow(query: Query, { entries }: Journal): AsyncGenerator<string> {
+  let keys = entries.flatMap(({ children }) => children?.key ?? [])
+  while (keys.length > 0) {
+    const level = JSON.stringify(keys)
+    yield level
+    keys = (await query<{ key: string }>(SELECT_NEXT_LEVEL, [level])).rows.map(({ key }) => key)
+  }
+}
+
+/** Locks the unfinished runs and jobs below a run (T2). */
+export async function lockAllBelow(query: Query, journal: Journal): Promise<void> {
+  const levels: string[] = []
+  for await (const level of levelsBelow(query, journal)) levels.push(level)
+  for (const level of levels.toReversed()) await query(LOCK_LEVEL, [level])
+}
+
+/** Ends the unfinished runs and jobs below a run without compensating them, and returns their number. */
+export async function abandonDescendants(query: Query, journal: Journal): Promise<number> {
+  let count = 0
+  for await (const level of levelsBelow(query, journal))
+    count += (await query(ABANDON_LEVEL, [level])).rowCount
+  return count
+}
 
 /**
  * Reads the descendants of the steps with these keys. With `failed`, it follows only children that did not

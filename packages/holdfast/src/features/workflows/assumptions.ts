@@ -1,0 +1,112 @@
+/**
+ * Records in a journal what an operator has established about a step, without running the step. It does no I/O.
+ */
+import type { Journal } from './journal.ts'
+import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
+import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
+import { type Entry, hasEnded, taskOf } from './states.ts'
+
+const BY_HAND = 'Do the work by hand, and use `--assume succeeded`.'
+
+/** True if the function of a step has run, but the step was halted for a mistake such as an unstorable result. */
+export function hasRunUnrecorded(entry: Entry): boolean {
+  const task = taskOf(entry)
+  if (task.state !== 'halted' || (entry.kind !== 'step' && entry.kind !== 'call')) return false
+  // Version 0.2 has stored no code.
+  return (
+    task.setback.code === 'HF_WORKFLOW_INVALID' || task.setback.error.includes('The step has run')
+  )
+}
+
+/** Records the outcome of a step, or of its compensation once that has begun. @throws RepairRefused */
+export function assumeOutcome(
+  journal: Journal,
+  entry: Entry,
+  { outcome, result }: Assumption,
+  { nowMs, isBulk }: RepairRequest,
+): void {
+  const { name, undo, kind, children } = entry
+  const isBackward = undo !== undefined || journal.failure !== undefined
+  const ended = { setback: undefined, endedAtMs: nowMs, isAssumed: true }
+  if (isTimerEntry(entry))
+    throw new RepairRefused(`waits in step '${name}'`, 'Send it an event that it can read.')
+  if (outcome === 'succeeded') {
+    if (result === undefined && !isBackward)
+      throw new RepairRefused(
+        `needs the result of step '${name}'`,
+        'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
+          'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
+      )
+    journal.move(entry, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
+    return
+  }
+  if (isBackward) throw new RepairRefused('is already being compensated', BY_HAND)
+  if (children?.pivot !== undefined && (isBulk || kind === 'fanOut'))
+    throw new RepairRefused(`has children in step '${name}' that have passed a pivot`, BY_HAND)
+  if (isBulk && hasRunUnrecorded(entry))
+    throw new RepairRefused(
+      `has run step '${name}'`,
+      'Use `--assume succeeded`, or pass the ID of the run.',
+    )
+  const failure = {
+    reason: 'failed',
+    step: name,
+    message: 'An operator recorded that it failed',
+  } as const
+  journal.move(entry, {
+    ...ended,
+    state: 'failed',
+    failure,
+    ...(entry.isPivot && { effect: 'refused' }),
+  })
+}
+
+/**
+ * Throws if a pivot among the `standing` steps may have used a result that is about to change. The function could
+ * then give the same payment to another step, which has another idempotency key.
+ */
+export function assertNoPivotFollows(entry: Entry, standing: readonly Entry[]): void {
+  // A step learns of the pivots of its children only when they have ended.
+  const pivot = standing.find(
+    (each) =>
+      follows(each, entry) &&
+      (hasPivot(each) || (each.children !== undefined && !hasEnded(taskOf(each)))),
+  )
+  if (pivot !== undefined)
+    throw new RepairRefused(
+      `may have used the result of '${entry.name}' in step '${pivot.name}', which cannot be taken back`,
+      'Settle the remaining steps with `--assume`. If no pivot has taken effect, cancel the run and restart it.',
+    )
+}
+
+/**
+ * Replaces a saved result, and returns the old one. The function must still reach the later steps whose effects stand.
+ * If the new result leads it elsewhere, the run is therefore parked before it has another effect.
+ *
+ * @throws RepairRefused
+ */
+export function correctResult(
+  journal: Journal,
+  standing: readonly Entry[],
+  { step: name = '', result = '' }: Assumption,
+  { allow = [] }: RepairRequest,
+): string {
+  const entry = journal.get(name)
+  if (entry?.step.state !== 'succeeded' || isTimerEntry(entry))
+    throw new RepairRefused(
+      `has no saved result of a step '${name}'`,
+      'Run `holdfast workflows show` to see its steps.',
+    )
+  assertNoPivotFollows(entry, standing)
+  const user = standing.find((each) => follows(each, entry) && each.step.state === 'succeeded')
+  if (user !== undefined && !allow.includes('used-result'))
+    throw new RepairRefused(
+      `may have used the result of '${name}' in step '${user.name}', which does not run again`,
+      'If that step is right as it is, pass `--allow used-result`.',
+    )
+  for (const each of journal.entries)
+    if (each.delivery.state === 'pending' && each.step.effect === 'none' && follows(each, entry))
+      journal.set(each, { delivery: { state: 'detached' } })
+  journal.set({ ...entry, step: { ...entry.step, output: result, isAssumed: true } })
+  return entry.step.output
+}

@@ -1,0 +1,377 @@
+/**
+ * What `retry`, `restart` and `abandon` do with each kind of step, as seen in a vendor's ledger.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { after, before, suite, test } from 'node:test'
+import { job, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
+import { z } from 'zod'
+import {
+  abandonRun,
+  cancelAsOperator,
+  retryRun,
+  showRun,
+} from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import { postgres } from '../../support/databases.ts'
+import { database, eventually, Gate, JobRig, media } from '../jobs/rig.ts'
+import { quick, Vendor } from './repair-rig.ts'
+
+type Body = (w: WorkflowSteps, note: string) => Promise<unknown>
+type Options = Partial<Parameters<typeof retryRun>[1]>
+
+/** The tests share one worker. The part of an ID before its dot selects the test's functions. */
+const scripts = new Map<string, { main: Body; item?: Body; vendor: Vendor }>()
+const scriptOf = (id: string) => scripts.get(id.split('.')[0] ?? '') ?? assert.fail(id)
+
+function declare(name: string, role: 'main' | 'item', more = {}) {
+  return workflow(media, database, {
+    name,
+    input: z.object({ id: z.string(), note: z.string().optional() }),
+    id: ({ id }) => id,
+    retry: quick.retry,
+    events: { approved: z.null() },
+    ...more,
+    run: async (w, { id, note = '' }) => void (await scriptOf(id)[role]?.(w as never, note)),
+  })
+}
+
+const [main, item] = [declare('main', 'main'), declare('item', 'item')]
+const hooked = declare('hooked', 'main', {
+  onCompensated: ({ id }: { id: string }) => void scriptOf(id).vendor.effects.push('rejected'),
+})
+const wire = job(media, database, {
+  name: 'wire',
+  input: z.string(),
+  retry: { maxAttempts: 1 },
+  async run({ input, signal }) {
+    if (scriptOf(input).vendor.effects.push('wire') === 1) await once(signal, 'abort')
+    signal.throwIfAborted()
+  },
+})
+
+const ANN = { actor: 'ann' }
+const BULK = { filter: { status: undefined, error: '' } }
+const PIVOT = { pivot: true } as const
+let rig: JobRig
+
+before(
+  async () =>
+    void (rig = await JobRig.open(postgres, { workflows: [main, item, hooked], jobs: [wire] })),
+)
+after(() => rig[Symbol.asyncDispose]())
+
+function control(name: string, id: string) {
+  const target = { name, id: `@acme/${id}` }
+  const retry = (options: Options = {}) =>
+    eventually(() =>
+      retryRun(rig.db, { ...target, ...options }, ANN).catch((error: unknown) => {
+        if (String(error).includes('in flight')) return undefined
+        throw error
+      }),
+    )
+  return {
+    target,
+    retry,
+    restart: (options: Options = {}) => retry({ isRestart: true, ...options }),
+    child: (n: number) => control('item', `${id}.${n}`),
+    until: (status: string) =>
+      eventually(async () => {
+        const run = await showRun(rig.db, target).catch(() => undefined)
+        return (run?.stuckReason ? 'stuck' : run?.status) === status && run
+      }),
+  }
+}
+
+async function start(
+  vendor: Vendor,
+  bodies: { main: Body; item?: Body },
+  flow: Workflow<{ id: string }> = main,
+) {
+  const id = `r${scripts.size}`
+  scripts.set(id, { ...bodies, vendor })
+  await rig.handle(({ workflows }) => workflows.start(flow, { id }), 'acme')
+  return control(flow.name, id)
+}
+
+/** Starts a run, and ends the vendor's outage once the run has the status. */
+async function afterOutage(status: string, ...[vendor, ...rest]: Parameters<typeof start>) {
+  const run = await start(vendor, ...rest)
+  await run.until(status)
+  vendor.down = undefined
+  return run
+}
+
+const itemsOf = ({ id }: WorkflowSteps) =>
+  [1, 2, 3].map((n) => ({ id: `${id}.${n}`, note: `${n}` }))
+const correct = (step: string, result: string) =>
+  ({ assumption: { outcome: 'corrected', step, result } }) as const
+
+suite('a repair', { concurrency: 8 }, () => {
+  test('runs undone steps again, also from the archive, and needs a confirmation after `onCompensated`', async () => {
+    const vendor = new Vendor(/pay/)
+    const body: Body = async (w) => {
+      await w.step('debit', (context) => vendor.apply('debit')(context).repeat(200), vendor.undo)
+      if (w.since('mail')) await w.step('mail', () => vendor.effects.push('mail'))
+      await w.step('pay', vendor.pay('pay'), PIVOT)
+    }
+    const run = await start(vendor, { main: body }, hooked)
+    await run.until('compensated')
+    await assert.rejects(run.retry(), /was compensated/)
+    await assert.rejects(run.restart(), /onCompensated/)
+    await run.restart({ allow: ['cleanup'] })
+    await run.until('compensated')
+    vendor.down = undefined
+    await run.restart({ allow: ['cleanup'] })
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['mail', 'rejected', 'rejected', 'debit', 'pay'])
+  })
+
+  test('keeps a failure whose fallback stands, and reopens one whose fallback was declined', async () => {
+    const vendor = new Vendor(/first|pay/)
+    const run = await afterOutage('failed', vendor, {
+      async main(w) {
+        await w
+          .step('first', vendor.apply('first'))
+          .catch(() => w.step('second', vendor.apply('second')))
+        await w
+          .step('a', vendor.pay('pay a'), PIVOT)
+          .catch(() => w.step('b', vendor.pay('pay b'), PIVOT))
+      },
+    })
+    await run.retry(BULK)
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['second', 'pay a'])
+  })
+
+  for (const pivot of [false, true])
+    test(`notices a refund in a catch that has passed on the failure (pivot: ${pivot})`, async () => {
+      const vendor = new Vendor(/pay/)
+      const run = await afterOutage(pivot ? 'stuck' : 'failed', vendor, {
+        main: (w) =>
+          w.step('pay', vendor.pay('pay'), PIVOT).catch(async (error: unknown) => {
+            await w.step('refund', vendor.apply('refund'), pivot ? PIVOT : {})
+            throw error
+          }),
+      })
+      await assert.rejects(run.retry(pivot ? {} : BULK), /ran step 'refund' after 'pay'/)
+      await run.retry({ repeat: ['pay'] })
+      await run.until('completed')
+    })
+
+  test('sends a pivot whose key may have expired only if it is named, and never one that has succeeded', async () => {
+    const vendor = new Vendor(/pay|mail/)
+    const run = await start(vendor, {
+      async main(w) {
+        await w.step('pay', vendor.apply('pay'), {
+          ...PIVOT,
+          keyRetention: vendor.down?.test('pay') ? '1ms' : '1h',
+        })
+        await w.step('mail', vendor.apply('mail'))
+      },
+    })
+    await run.until('stuck')
+    vendor.down = /mail/
+    await assert.rejects(run.retry(), /may have expired/)
+    await run.retry({ repeat: ['pay'] })
+    assert.match((await run.until('stuck')).error ?? '', /'mail'/)
+    vendor.down = undefined
+    await run.restart({ ...BULK, repeat: ['pay'] })
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['pay', 'mail'])
+  })
+
+  test('starts a sleep again that has raced with a failing step', async () => {
+    const vendor = new Vendor(/book/)
+    const run = await afterOutage('compensated', vendor, {
+      async main(w) {
+        const booking = w.step('book', vendor.apply('book'), { retry: ['1h'] })
+        if (!(await Promise.race([booking, w.sleep('limit', vendor.down ? '50ms' : '1h')])))
+          w.abort('slow')
+      },
+    })
+    await assert.rejects(run.restart(BULK), /was aborted/)
+    await run.restart()
+    await run.until('completed')
+  })
+
+  test('continues a run that version 0.2 has stored as compensated, and hides new keys from that version', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('failed', vendor, {
+      main: (w) => w.step('pay', vendor.pay('pay'), PIVOT),
+    })
+    await rig.db.query(
+      `update hf.job
+       set checkpoint = replace((checkpoint::jsonb - 'hasUndone')::text, 'wasRefused', 'mayHaveEffect')::json
+       where run_id = $1`,
+      [run.target.id],
+    )
+    await run.until('compensated')
+    assert.equal((await run.retry(BULK)).steps[0]?.change, 'renewed')
+    await run.until('completed')
+    const stored = `select checkpoint->'entries'->0->>'target' as target from hf.job where run_id = $1`
+    assert.deepEqual((await rig.db.query(stored, [run.target.id])).rows, [
+      { target: ' (repaired)' },
+    ])
+  })
+
+  test('corrects a result with an audit entry, until a pivot has used it', async () => {
+    const vendor = new Vendor(/mail/)
+    const run = await start(vendor, {
+      async main(w) {
+        const rate = await w.step('rate', () => 108)
+        await w.step('log', () => {})
+        await w.step('check', () => assert.ok(rate < 2))
+        await w.step(`pay:${rate}`, vendor.pay(`pay ${rate}`), PIVOT)
+        await w.step('mail', vendor.apply('mail'))
+      },
+    })
+    await run.until('failed')
+    await assert.rejects(run.retry(correct('rate', '1.08')), /in step 'log'/)
+    await run.retry({ ...correct('rate', '1.08'), allow: ['used-result'] })
+    assert.equal(
+      (await run.until('stuck')).audit[0]?.action,
+      "correct the result of 'rate', allowing used-result",
+    )
+    await assert.rejects(
+      run.retry({ ...correct('rate', '1'), allow: ['used-result'] }),
+      /cannot be taken back/,
+    )
+    await assert.rejects(run.restart({ repeat: ['rate'] }), /cannot be taken back/)
+    await assert.rejects(
+      run.retry({ filter: { status: 'failed', error: '' } }),
+      /no longer matches/,
+    )
+    assert.deepEqual(vendor.effects, ['pay 1.08'])
+  })
+
+  test('runs a child only after the undone steps before it, and with their new results', async () => {
+    const vendor = new Vendor(/pay/)
+    let holds = 0
+    const run = await start(vendor, {
+      async main(w) {
+        const note = await w.step(
+          'debit',
+          (context) => vendor.apply('debit')(context) && `${(holds += 1)}`,
+          vendor.undo,
+        )
+        await w.child('item', item, { id: `${w.id}.1`, note })
+      },
+      item: (w, note) => w.step('pay', vendor.pay(`pay hold ${note}`), PIVOT),
+    })
+    await run.until('compensated')
+    await assert.rejects(run.child(1).retry(), /belongs to the run of 'main'/)
+    vendor.down = /debit/
+    await run.restart(BULK)
+    await run.until('compensated')
+    vendor.down = undefined
+    await run.restart(BULK)
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['debit', 'pay hold 2'])
+  })
+
+  test('runs the undone children of a canceled run again, but not those that it had done without', async () => {
+    const vendor = new Vendor(/book 2/)
+    const run = await start(vendor, {
+      async main(w) {
+        await w.fanOut('all', item, { items: itemsOf(w), maxFailures: 1 })
+        await w.step('mail', vendor.apply('mail'))
+        if (vendor.down) await w.sleep('linger', '1h')
+      },
+      item: (w, n) => w.step('book', vendor.apply(`book ${n}`), vendor.undo),
+    })
+    await eventually(async () => (await run.until('running')).steps.includes('linger'))
+    await cancelAsOperator(rig.db, run.target, ANN)
+    await run.until('compensated')
+    vendor.down = undefined
+    await assert.rejects(run.restart(BULK), /was canceled/)
+    await run.restart()
+    await run.until('completed')
+    assert.deepEqual(vendor.effects.toSorted(), ['book 1', 'book 3', 'mail'])
+  })
+
+  for (const [maxFailures, status] of [
+    [1, 'stuck'],
+    [3, 'completed'],
+  ] as const)
+    test(`pays only the failed items of a batch that is ${status}, and leaves an aborted one`, async () => {
+      const vendor = new Vendor(/pay 2/)
+      const run = await afterOutage(status, vendor, {
+        async main(w) {
+          await w.fanOut('pay', item, { items: itemsOf(w), maxFailures })
+          await w.step('report', () => vendor.effects.push('report'), PIVOT)
+        },
+        async item(w, n) {
+          await w.step('turn', () =>
+            eventually(() => n === '1' || vendor.effects.includes('pay 1')),
+          )
+          await w.step('debit', vendor.apply(`debit ${n}`), vendor.undo)
+          if (n === '3' && vendor.down) w.abort('fraud')
+          await w.step('pay', vendor.pay(`pay ${n}`), PIVOT)
+        },
+      })
+      await assert.rejects(run.child(2).restart(BULK), /does not wait for it/)
+      if (status === 'stuck')
+        await assert.rejects(run.restart(BULK), /child 'item' .*3, which was aborted/)
+      else await assert.rejects(run.restart({ repeat: ['pay'] }), /may have made up for/)
+      await run.restart(status === 'completed' ? { repeat: ['pay'], allow: ['used-result'] } : {})
+      await run.until('completed')
+      assert.deepEqual(vendor.effects.toSorted(), [
+        'debit 1',
+        'debit 2',
+        'pay 1',
+        'pay 2',
+        'report',
+      ])
+    })
+
+  test('reaches a child directly while its parent waits, but not while a worker holds the parent', async () => {
+    const vendor = new Vendor(/pay 2/)
+    using slow = new Gate()
+    using last = new Gate()
+    const run = await start(vendor, {
+      async main(w) {
+        const batch = w.fanOut('all', item, { items: itemsOf(w), maxFailures: 3 })
+        const [{ failed }] = await Promise.all([batch, w.step('slow', () => slow.pass())])
+        assert.equal(failed, 0)
+      },
+      async item(w, n) {
+        await w.step('pay', vendor.pay(`pay ${n}`), PIVOT)
+        if (n === '3') await w.step('last', () => last.pass())
+      },
+    })
+    await run.child(2).until('failed')
+    vendor.down = undefined
+    await assert.rejects(retryRun(rig.db, run.child(2).target, ANN), /in flight/)
+    slow.open()
+    await run.child(2).retry(BULK)
+    last.open()
+    await run.until('completed')
+  })
+
+  test('does not repeat an interrupted job with one attempt unless that is allowed', async () => {
+    const vendor = new Vendor()
+    const run = await start(vendor, { main: (w) => w.child('wire', wire, w.id) })
+    await eventually(() => vendor.effects.length > 0)
+    await cancelAsOperator(rig.db, run.target, ANN)
+    await run.until('compensated')
+    await assert.rejects(run.restart(), /was interrupted/)
+    await run.restart({ allow: ['interrupted'] })
+    await run.until('completed')
+  })
+
+  test('is refused after `abandon`, which ends the whole tree', async () => {
+    const vendor = new Vendor()
+    const descend: Body = async (w) => {
+      await w.step('book', vendor.apply(w.id), vendor.undo)
+      await (w.id.endsWith('.1.1')
+        ? w.sleep('linger', '1h')
+        : w.child('next', item, { id: `${w.id}.1` }))
+    }
+    const run = await start(vendor, { main: descend, item: descend })
+    await eventually(() => vendor.effects.length === 3)
+    assert.equal((await abandonRun(rig.db, run.target, ANN)).children, 2)
+    await run.child(1).child(1).until('abandoned')
+    await assert.rejects(run.restart(), /abandoned/)
+    assert.equal(vendor.effects.length, 3)
+  })
+})
