@@ -161,13 +161,13 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
     assert.deepEqual(await readAll('lost'), ['call 2', 'rest', 'completed'])
   })
 
-  test('an invalid chunk fails its step, and the reader learns that the run is compensated', async () => {
+  test('an invalid chunk fails its step, and the reader learns that the run has failed', async () => {
     const live = await start('invalid', (w) =>
       w.step('write', ({ write }) => ['a', '', 'b'].forEach((each) => write(each)), {
         retry: { maxAttempts: 1 },
       }),
     )
-    assert.deepEqual(await live.take(), ['a', 'compensated'])
+    assert.deepEqual(await live.take(), ['a', 'failed'])
   })
 
   test('a new cycle starts with a reload', async () => {

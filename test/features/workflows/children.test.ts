@@ -340,8 +340,8 @@ for (const engine of engines) {
       }
       await startFamily(rig, parent)
       assert.equal(await countAfterPurge(), 2)
-      // A release is identified by the text of its functions, which `declareFamily` does not change.
-      await rig.db.query('delete from hf.workflow_release')
+      // Without this, the new release could be a rollback, because `declareFamily` keeps the text of `run`.
+      await rig.db.query('delete from hf.workflow_start')
       await assert.rejects(rig.addInstance(declareFamily('reserve')), /'child'/)
 
       await rig.addInstance(family)

@@ -410,7 +410,7 @@ export class WorkflowRig implements AsyncDisposable {
     workflow: Workflow<never, Result>,
     id: string,
     isDone: (found: WorkflowSnapshot<Result>) => boolean = ({ status }) =>
-      status === 'completed' || status === 'compensated',
+      ['completed', 'failed', 'compensated'].includes(status),
   ): Promise<WorkflowSnapshot<Result>> {
     return eventually(async () => {
       const found = await workflowsIn(this.trips).get(workflow, id)

@@ -133,7 +133,7 @@ for (const engine of engines) {
 
     await rig.handle(({ workflows }) => workflows.start(parent, ODD))
 
-    const { failure } = await waitForRun(rig, parent, 'a', 'compensated')
+    const { failure } = await waitForRun(rig, parent, 'a', 'failed')
     assert.match(failure?.message ?? '', /ended as failed/)
     const host = rig.hosts[0] ?? assert.fail()
     await runOnHost(host, 'jobs.list')

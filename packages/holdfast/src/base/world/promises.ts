@@ -1,6 +1,7 @@
 /**
- * What running a workflow's function needs from the event loop. Neither function lets a timer or I/O run.
+ * What running a workflow's function needs from the event loop. None of it lets a timer or I/O run.
  */
+import { type HookCallbacks, promiseHooks } from 'node:v8'
 import { isError } from '../errors/index.ts'
 
 /** Resolves when no microtask is left. A tick that a microtask has queued runs only then. */
@@ -30,5 +31,15 @@ export function rejectionWatcher(
   return () => {
     if (!isListening) process.on('unhandledRejection', listener)
     isListening = true
+  }
+}
+
+/** Reports the promises of the process until the returned function is called. On Bun, it reports none. */
+export function watchPromises(hooks: HookCallbacks): () => void {
+  try {
+    const stop = promiseHooks.createHook(hooks)
+    return () => stop()
+  } catch {
+    return () => {}
   }
 }

@@ -270,7 +270,8 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
       children.pivot === undefined
         ? ''
         : '. Other children have passed their pivots, so nothing can be undone. ' +
-            'Repair the failed ones with `holdfast workflows restart`, or raise `maxFailures` and retry',
+            'Run the failed ones again with `holdfast workflows restart`, or go on without them with ' +
+            '`--assume succeeded`. To accept failures in later runs, set `maxFailures`',
     )
   const output =
     kind === 'child'

@@ -9,8 +9,7 @@
  * To observe the combinators, it wraps them while an experiment runs. The wrappers change neither results nor the order
  * of microtasks. A function that awaits one step at a time never needs an experiment. See ADR 0114.
  */
-import { type HookCallbacks, promiseHooks } from 'node:v8'
-import { drainMicrotasks } from '../../base/world/index.ts'
+import { drainMicrotasks, watchPromises } from '../../base/world/index.ts'
 import { currentContext, type WorkflowScope } from '../../telemetry/index.ts'
 import type { Journal } from './journal.ts'
 import { PRETENDED_FAILURE, Replay, type ReplaySource } from './replay.ts'
@@ -115,7 +114,7 @@ const observingCombinators = sharing(() => {
 const observingPromises = sharing(() => {
   const settled = new WeakSet<Promise<unknown>>()
   const records = new WeakMap<Promise<unknown>, Set<Promise<unknown>>>()
-  const hooks: HookCallbacks = {
+  return watchPromises({
     init(promise, parent) {
       const observation = currentObservation()
       if (observation === undefined) return
@@ -130,14 +129,7 @@ const observingPromises = sharing(() => {
       const derived = records.get(promise)
       for (const each of derived ?? []) if (settled.has(each)) derived?.delete(each)
     },
-  }
-  try {
-    const stop = promiseHooks.createHook(hooks)
-    return () => stop()
-  } catch {
-    // Bun has no promise hooks. `replay.ts` then ignores the rejections of an experiment as the process reports them.
-    return () => {}
-  }
+  })
 })
 
 /** Returns those of the named open steps that have lost, and that the function has not awaited again since. */

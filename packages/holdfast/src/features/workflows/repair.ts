@@ -411,7 +411,7 @@ class RepairPlanner {
 
   /** Makes a step or its compensation due now, and gives it all of its attempts again (F4). */
   #retry(entry: Entry, needsNewKey: boolean): void {
-    const { nowMs, assumption } = this.#request
+    const { nowMs } = this.#request
     const { name, kind, isPivot, step } = entry
     const { effect, setback, sentAtMs = entry.startedAtMs, keyExpiresAtMs } = taskOf(entry)
     const expiresAtMs =
@@ -428,7 +428,7 @@ class RepairPlanner {
         'interrupted',
         `has step '${name}' with \`maxAttempts: 1\`, which may have taken effect`,
       )
-    else if (hasRunUnrecorded(entry) && (!this.#isNamed || assumption !== undefined))
+    else if (hasRunUnrecorded(entry))
       this.#assertRepeated(entry, `has run step '${name}', but could not save its result`)
     // The retention of the key begins again. A declared compensation depends on that of its call.
     const times = isExpired && { sentAtMs: nowMs, keyExpiresAtMs: undefined }
