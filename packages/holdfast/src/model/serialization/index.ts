@@ -3,6 +3,7 @@
  */
 export { unstorable } from './encoder.ts'
 export { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
+export { withoutRefinements } from './refinements.ts'
 export { holdsSecret, isSecretName } from './secrets.ts'
 export {
   capture,
@@ -19,7 +20,7 @@ export {
   writeStored,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
-export { mayHaveMarks, STORED_UNDEFINED, withoutMarks } from './stored-json.ts'
+export { mayHaveMarks, readStoredJson, STORED_UNDEFINED, withoutMarks } from './stored-json.ts'
 export { decodeTextFields, kindOf, type TextField } from './text-fields.ts'
 export {
   andThen,
