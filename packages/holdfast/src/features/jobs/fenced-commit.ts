@@ -5,7 +5,7 @@
  * of the work. So a timeout counts only if the application's code has started, and a small write succeeds afterward.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { findDatabaseError, type Statement, type Transaction } from '../../db/index.ts'
+import { findDatabaseError, type FinalStatement, type Transaction } from '../../db/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { executeTransaction } from '../../execution/index.ts'
 import { classifyError } from '../../execution/work/index.ts'
@@ -29,7 +29,7 @@ export interface FencedTransaction<T> {
   /** Runs the application's code. It is called again after a serialization conflict. */
   readonly work: (tx: Transaction, context: { readonly tx: unknown }) => Promise<T>
   /** Returns the statements that save the result, and that fail unless the attempt still holds the lease. */
-  readonly save: (result: T) => readonly Statement[]
+  readonly save: (result: T) => readonly FinalStatement[]
 }
 
 /**
