@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { workflowsIn } from '../../../packages/holdfast/src/adapters/index.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, decisions, defaults, trips, WorkflowRig } from './rig.ts'
+import { database, decisions, defaults, eventually, Gate, trips, WorkflowRig } from './rig.ts'
 
 const trip = workflow(trips, database, {
   ...defaults,
@@ -96,6 +96,104 @@ describe('events', { concurrency: 3 }, () => {
 
     assert.equal(await rig.deliver('approved', 't1'), 204)
     assert.deepEqual([(await rig.show('t1')).events, rig.count('event-dropped')], [1_000, 1])
+  })
+
+  test('a key sends one event: concurrently, before the start, in a later cycle and after the end', async () => {
+    const Paid = z.object({ cents: z.int(), nonce: z.number().default(Math.random) })
+    const sum = workflow(trips, database, {
+      ...defaults,
+      events: { paid: Paid, other: Paid },
+      async run(w, { id, n }) {
+        const cents = (await w.wait(`paid:${n}`, 'paid', { timeout: '1h' }))?.payload.cents ?? 0
+        return n === 0 ? w.again({ id, n: cents }) : n + cents
+      },
+    })
+    await using rig = await WorkflowRig.open(postgres, sum)
+    const pay = (idempotencyKey: string, cents: number, workflows = workflowsIn(rig.trips)) =>
+      workflows.send(sum, 't1', 'paid', { cents }, { idempotencyKey })
+    const conflict = { code: 'HF_WORKFLOW_CONFLICT' }
+
+    const results = await Promise.all(
+      [1, 2, 3].flatMap(() => [
+        pay('a', 1),
+        rig.trips.transaction({ timeoutMs: 30_000 }, (tx) => pay('a', 1, workflowsIn(tx))),
+      ]),
+    )
+    assert.deepEqual(new Set(results), new Set(['not-started']))
+    await rig.start(sum, { id: 't1' })
+    await rig.untilWaiting('t1', 'paid:1')
+    await pay('a', 1)
+    await assert.rejects(pay('a', 2), conflict)
+    await assert.rejects(
+      workflowsIn(rig.trips).send(sum, 't1', 'other', { cents: 1 }, { idempotencyKey: 'a' }),
+      conflict,
+    )
+    await rig.handle({ run: ({ workflows }) => pay('b', 10, workflows) })
+
+    assert.equal((await rig.until(sum, 't1')).result, 11)
+    assert.deepEqual([await pay('b', 10), (await rig.show('t1')).events], ['sent', 0])
+    await rig.trips.query('update hf.job set expires_at = now()')
+    assert.equal(await pay('b', 20), 'not-started')
+  })
+
+  test('K1, K2: a run keeps its latest 10,000 keys, and none of an event that it has refused', async () => {
+    await using rig = await WorkflowRig.open(postgres, trip)
+    const pay = (idempotencyKey: string) =>
+      workflowsIn(rig.trips).send(trip, 't1', 'paid', { note: '' }, { idempotencyKey })
+    await pay('a')
+    await fill(rig)
+    assert.equal(await pay('a'), 'not-started')
+    await assert.rejects(pay('refused'), { code: 'HF_WORKFLOW_EVENTS_FULL' })
+    await rig.trips.query('delete from hf.workflow_event')
+    for (const key of ['b', 'c']) await pay(key)
+    await rig.trips.query(`update hf.workflow_event_key set ordinal = 10000 where key = 'c'`)
+    await pay('d')
+
+    const { rows } = await rig.trips.query<{ key: string }>(
+      'select key from hf.workflow_event_key order by key',
+    )
+    assert.deepEqual(
+      rows.map(({ key }) => key),
+      ['b', 'c', 'd'],
+    )
+  })
+
+  test('E3: an event is reported as left over, however its run ends and however late it arrives', async () => {
+    let gate = new Gate()
+    let attempts = 0
+    const work = async (): Promise<void> => {
+      attempts += 1
+      await gate.pass()
+    }
+    const ending = workflow(trips, database, {
+      ...defaults,
+      events: decisions,
+      async run(w, { id }) {
+        await w.wait('taken', 'approved', { timeout: '1h' })
+        await (id.includes('step') ? w.step('last', work) : w.transaction('last', work))
+        if (id.includes('aborted')) w.abort('no')
+      },
+    })
+    await using rig = await WorkflowRig.open(postgres, ending)
+    const ids = ['step', 'transaction']
+      .flatMap((id) => [id, `${id} aborted`])
+      .flatMap((id) => [id, `${id} late`])
+    for (const id of ids) {
+      using last = (gate = new Gate())
+      await rig.start(ending, { id })
+      if (!id.includes('late')) await rig.deliver('rejected', id)
+      await rig.deliver('approved', id)
+      await last.reached
+      if (id.includes('late')) await rig.deliver('rejected', id)
+    }
+
+    await eventually(() => rig.count('event-left-over') === ids.length)
+    for (const each of rig.telemetry)
+      if (each.type === 'workflow' && each.change === 'event-left-over') {
+        assert.match(each.detail ?? '', /has taken: 1 'rejected'\./)
+        assert.equal((await rig.show(each.id)).events, 1)
+      }
+    assert.equal(attempts, ids.length)
   })
 
   test('C4: a run holds 4 MiB of events', async () => {

@@ -9,10 +9,10 @@ import {
   recordOutcome,
   type StepOutcome,
 } from '../../../packages/holdfast/src/features/workflows/outcomes.ts'
+import type { PendingEvent } from '../../../packages/holdfast/src/features/workflows/pending-events.ts'
 import {
   isTransactional,
   type Next,
-  type PendingEvent,
   plan,
 } from '../../../packages/holdfast/src/features/workflows/planner.ts'
 import {
@@ -126,9 +126,9 @@ export class PlannedRun {
     return this.end()
   }
 
-  /** Lets a worker of another release claim the run. */
-  deploy(run: Run, options?: object): Promise<string[]> {
-    this.#source = sourceOf(declare(run, options))
+  /** Lets a worker of another release claim the run. `parts` are further options of its service. */
+  deploy(run: Run, options?: object, parts?: object): Promise<string[]> {
+    this.#source = sourceOf(declare(run, options), parts)
     return this.claim()
   }
 
@@ -179,8 +179,8 @@ export class PlannedRun {
   }
 }
 
-function sourceOf(declared: Workflow): ReplaySource {
-  const options = { uses: [rooms], workflows: [declared], handlers: { run: () => {} } }
+function sourceOf(declared: Workflow, parts?: object): ReplaySource {
+  const options = { uses: [rooms], workflows: [declared], handlers: { run: () => {} }, ...parts }
   return {
     service: service(trips, database, options),
     workflow: declared,

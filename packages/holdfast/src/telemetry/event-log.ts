@@ -93,6 +93,7 @@ const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
   'step-failed': 'warn',
   'lease-lost': 'warn',
   'event-dropped': 'warn',
+  'event-left-over': 'warn',
   'event-unmatched': 'info',
   compensating: 'info',
   compensated: 'info',

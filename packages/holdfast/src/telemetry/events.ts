@@ -29,6 +29,7 @@ export type WorkflowChange =
   | 'event-received'
   | 'event-unmatched'
   | 'event-dropped'
+  | 'event-left-over'
   | 'compensating'
   | 'compensation-started'
   | 'step-compensated'

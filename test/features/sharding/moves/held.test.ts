@@ -79,6 +79,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
       `update hf.inbox set bucket = -1; update hf.job set bucket = -1;
        insert into hf.workflow_step select id, 'old', '{}', -1 from hf.job;
        insert into hf.workflow_event select id, 0, 'old', 1, 'null', now(), -1 from hf.job;
+       insert into hf.workflow_event_key select id, 'old', '', 'sent', 1, -1 from hf.job;
        insert into hf.workflow_output select id, 0, 'old', 'null', now(), -1 from hf.job;
        insert into hf.audit (kind, name, item, action, actor, reason, bucket)
          select 'workflow', 'bonus', run_id, 'retry', 'ada', '', -1 from hf.job`,
@@ -88,6 +89,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
 
     await rig.repeat(request)
     const withAllRows = `select run_id from hf.job join hf.workflow_step on run = id
+      join hf.workflow_event_key using (run)
       join hf.workflow_event using (run) join hf.workflow_output using (run) join hf.audit on item = run_id`
     assert.deepEqual(await rig.column('b', withAllRows), [owner])
     await rig.assertIntact()

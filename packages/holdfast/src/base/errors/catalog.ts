@@ -636,7 +636,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_WORKFLOW_CONFLICT: {
     effect: 'none',
     status: 409,
-    title: 'the run was already started with another input or user',
+    title: 'the ID or the idempotency key was already used for something else',
     fix: 'Use a new ID for each distinct run, and start the same ID only with the same input.',
   },
   HF_WORKFLOW_EVENTS_FULL: {

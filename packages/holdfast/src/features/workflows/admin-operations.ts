@@ -28,6 +28,7 @@ import {
   type WorkflowDetails,
   type WorkflowSummary,
 } from './admin.ts'
+import { describeLeftOver } from './pending-events.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
 import type { RepairReport } from './repair-report.ts'
 import { type Assumption, RISKS } from './repair-request.ts'
@@ -98,7 +99,10 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
       call,
       "abandoning a run needs --reason, which says what happens to its steps' effects",
     )
-    return abandonRun(await findOwner(call), targetOf(call), call.operator)
+    const database = await findOwner(call)
+    const result = await abandonRun(database, targetOf(call), call.operator)
+    await reportLeftOver(call, database)
+    return result
   }),
 }
 
@@ -130,6 +134,24 @@ async function listRecent(call: OperationCall): Promise<readonly WorkflowSummary
     .slice(0, filter.limit)
     .map((run) => withCurrentName(call.service, run))
   return call.canReadPayloads ? runs : runs.map(redact)
+}
+
+/** Reports the events of a run that an operator has ended, if the operation runs in a process that has a log. */
+async function reportLeftOver(call: OperationCall, database: Database): Promise<void> {
+  if (call.running === undefined) return
+  // The change has committed, so it must not fail now. The list of unmatched runs still has the events.
+  const run = await showRun(database, nameOf(call)).catch(() => undefined)
+  if (run === undefined || run.events === 0) return
+  call.running.first.context.onTelemetry({
+    type: 'workflow',
+    service: call.service.name,
+    workflow: withCurrentName(call.service, run).name,
+    id: run.id,
+    change: 'event-left-over',
+    step: undefined,
+    detail: describeLeftOver(run.pendingEvents),
+    traceId: run.traceId ?? undefined,
+  })
 }
 
 /** Compares strings by their bytes, as the database does when it selects the next page. */
@@ -247,6 +269,7 @@ function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
   const entries = run.entries.map((entry) => ({
     ...entry,
     step: withoutValues(entry.step),
+    received: undefined,
     undo: entry.undo && withoutValues(entry.undo),
     children: entry.children && { ...entry.children, after: undefined },
   }))

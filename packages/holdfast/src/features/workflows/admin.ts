@@ -24,7 +24,7 @@ import {
 import { withoutMarks } from '../../model/serialization/index.ts'
 import { queryIn } from './children.ts'
 import { cancelRun, IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
-import type { PendingEvent } from './planner.ts'
+import type { PendingEvent } from './pending-events.ts'
 import type { RepairReport } from './repair-report.ts'
 import { type RepairOptions, RepairRefused } from './repair-request.ts'
 import {

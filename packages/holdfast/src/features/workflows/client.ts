@@ -14,9 +14,11 @@ import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
 import {
+  assertKnownOptions,
   type CancelWorkflowResult,
   type ListOptions,
   type Principal,
+  type Schema,
   type StartedWorkflow,
   type Workflow,
   WORKFLOW_STATUSES,
@@ -25,7 +27,12 @@ import {
   type WorkflowStatus,
   type WorkflowWriter,
 } from '../../model/index.ts'
-import { holdsSecret, jsonOf, STORED_UNDEFINED } from '../../model/serialization/index.ts'
+import {
+  holdsSecret,
+  jsonOf,
+  type SerializedWork,
+  STORED_UNDEFINED,
+} from '../../model/serialization/index.ts'
 import {
   accountNameOf,
   currentContext,
@@ -40,8 +47,13 @@ import {
   RECEIPTS_SQL,
   wakeSql,
 } from '../jobs/index.ts'
+import {
+  type EventKey,
+  findFirstResult,
+  insertKeyedEventSql,
+  type SendResult,
+} from './event-keys.ts'
 import { IS_PARKED_SQL } from './parking.ts'
-import type { StoredEvent } from './replay.ts'
 import type { PivotState } from './states.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import {
@@ -52,6 +64,7 @@ import {
   readDescendants,
   STEP_KEYS_SQL,
 } from './tree.ts'
+import type { StoredEvent } from './value-schemas.ts'
 import { decodeResult, encodeInput, workflowValues } from './values.ts'
 
 /** One declared workflow, as one principal uses it in one transaction. */
@@ -77,8 +90,6 @@ export type WithWorkflow = <T>(
   work: (access: RunAccess) => Promise<T>,
 ) => Promise<T>
 
-type SendResult = Awaited<ReturnType<WorkflowWriter['send']>>
-
 const { checkIdentifier, checkKey, checkPage, invalidValue, serializeBounded } = workflowValues
 
 /** Creates a `workflows` object, whose `get` and `list` use `toRead`. */
@@ -90,8 +101,8 @@ export function createWorkflowWriter(
     get: (workflow, id) => toRead(workflow, (access) => readRun(access, id)),
     list: (workflow, options = {}) => toRead(workflow, (access) => listRuns(access, options)),
     start: (workflow, input) => withWorkflow(workflow, (access) => startRun(access, input)),
-    send: (workflow, id, type, payload) =>
-      withWorkflow(workflow, (access) => send(access, id, type, payload)),
+    send: (workflow, id, type, payload, options = {}) =>
+      withWorkflow(workflow, (access) => send(access, id, type, payload, options)),
     cancel: (workflow, id) =>
       withWorkflow(workflow, async (access) => {
         const reason = `Canceled by ${currentContext()?.operation ?? 'the application'}`
@@ -163,26 +174,35 @@ export async function toRunRow(
 ): Promise<NewRun> {
   const { workflow, principal, place } = access
   const { job, name } = workflow
-  const { text, passedText, parsed } = await encodeInput(job, input)
+  const serialized = await encodeInput(job, input)
+  const { text, parsed } = serialized
   // Both functions were declared for this workflow's input.
   const id = checkIdentifier(workflow.id(parsed as never), `the ID of '${name}'`)
   const key = job.key ? checkKey(job.key(parsed as never), `the key of '${name}'`) : ''
   place?.(parsed, key)
-  // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
-  const passed = jsonOf({ text: passedText })
-  const hash = holdsSecret(job.input, passed, parsed) ? slowFingerprint : fastFingerprint
-  const digest =
+  const fingerprint =
     idempotencyKey === undefined
-      ? await hash(passed, passed, `${workflow.storedName}\0${id}\0`)
+      ? await fingerprintOf(job.input, serialized, `${workflow.storedName}\0${id}\0`)
       : undefined
   return {
     id: keyOf(access, id)[2],
     run_id: qualifyId(principal?.tenant, id),
     key,
     input: text,
-    fingerprint: digest && Buffer.from(digest).toString('base64'),
+    fingerprint,
     idempotencyKey,
   }
+}
+
+/** Hashes only what the caller has passed, because defaults can differ between two calls. */
+async function fingerprintOf(
+  schema: Schema,
+  { passedText, parsed }: SerializedWork,
+  salt: string,
+): Promise<string> {
+  const passed = jsonOf({ text: passedText })
+  const hash = holdsSecret(schema, passed, parsed) ? slowFingerprint : fastFingerprint
+  return Buffer.from(await hash(passed, passed, salt)).toString('base64')
 }
 
 const STARTED_COLUMNS =
@@ -233,7 +253,16 @@ const REPLACE_UNMATCHED = `${insertSql(MANY_RUNS)} do update
  * Puts the early events of the run $1 into the current bucket. They may have arrived before the service was
  * sharded, and must move with their run.
  */
-const ADOPT_EVENTS = 'update hf.workflow_event set bucket = default where run = $1::text::uuid'
+const ADOPT_EVENTS = `
+  with keys as (
+    -- Their idempotency keys move too.
+    update hf.workflow_event_key
+    set bucket = default
+    where run = $1::text::uuid
+  )
+  update hf.workflow_event
+  set bucket = default
+  where run = $1::text::uuid`
 
 /**
  * Deletes runs whose retention has ended, so that their IDs can be used again. $1 is the name of the
@@ -279,7 +308,7 @@ export async function insertRuns(
     const params = [...shared, ...(text === INSERT_ONE ? given.flat() : [JSON.stringify(given)])]
     const inserted = await plannedOnce.query<{ id: string; hasEvents?: boolean }>(text, params)
     for (const { id, hasEvents } of inserted.rows) {
-      if (hasEvents === true) await executor.query(ADOPT_EVENTS, [id])
+      if (hasEvents === true && access.place !== undefined) await executor.query(ADOPT_EVENTS, [id])
       const row = pending.get(id)
       if (row !== undefined) started.add(row)
       pending.delete(id)
@@ -474,19 +503,22 @@ async function send(
   id: string,
   type: string,
   payload: unknown,
+  options: { readonly idempotencyKey?: string | undefined },
 ): Promise<SendResult> {
+  assertKnownOptions('workflows.send', options, ['idempotencyKey'])
   const { events, name } = access.workflow
   const schema = Object.hasOwn(events, type) ? events[type] : undefined
   if (schema === undefined || !('~standard' in schema))
     throw invalidValue(
       `'${type}' is not a schema in the \`events\` of '${name}'. Emit a declared event instead of sending it`,
     )
-  const { text = STORED_UNDEFINED } = await serializeBounded(schema, payload, `the event '${type}'`)
-  return storeEvent(access, checkIdentifier(id, `the ID of '${name}'`), {
-    type,
-    payload: text,
-    version: 1,
-  })
+  const serialized = await serializeBounded(schema, payload, `the event '${type}'`)
+  const event = { type, payload: serialized.text ?? STORED_UNDEFINED, version: 1 }
+  checkIdentifier(id, `the ID of '${name}'`)
+  if (options.idempotencyKey === undefined) return storeEvent(access, id, event)
+  const key = checkKey(options.idempotencyKey, '`idempotencyKey`')
+  const fingerprint = await fingerprintOf(schema, serialized, `${id}\0${key}\0${type}\0`)
+  return storeEvent(access, id, event, { key, fingerprint })
 }
 
 /**
@@ -512,15 +544,19 @@ const LOCK_FOR_EVENT = `
 
 const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
 
-/** Stores an event, unless the run's events have reached `EVENTS_MAX`. $1 to $5 are the listed columns. */
-const INSERT_EVENT = `
-  insert into hf.workflow_event (run, number, type, version, payload)
-  select $1::text::uuid, $2::int, $3::text, $4::int, $5::text
+/** Selects a new event, unless the run's events have reached `EVENTS_MAX`. $1 to $5 are the inserted columns. */
+const NEW_EVENT = `
+  select $1::text::uuid, $2::int as number, $3::text as type, $4::int as version, $5::text as payload
   from hf.workflow_event
   where run = $1::text::uuid
   having count(*) < ${EVENTS_MAX.count}
-    and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}
+    and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}`
+
+const INSERT_EVENT = `
+  insert into hf.workflow_event (run, number, type, version, payload) ${NEW_EVENT}
   returning number`
+
+const INSERT_KEYED_EVENT = insertKeyedEventSql(NEW_EVENT)
 
 /** Selects a row if the workflow whose job is named $1 has runs with a tenant, and none without one. */
 const HAS_ONLY_TENANTS = `
@@ -528,11 +564,16 @@ const HAS_ONLY_TENANTS = `
   where exists (select from hf.job where name = $1 and tenant > '')
     and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched')`
 
-/** Keeps an event for a run, and wakes the run. @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_INVALID */
+/**
+ * Keeps an event for a run, and wakes the run.
+ *
+ * @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_CONFLICT, HF_WORKFLOW_INVALID
+ */
 export async function storeEvent(
   access: RunAccess,
   id: string,
   event: StoredEvent,
+  eventKey?: EventKey,
 ): Promise<SendResult> {
   const { workflow, executor, principal } = access
   const { type, version, payload } = event
@@ -568,25 +609,26 @@ export async function storeEvent(
       `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. ` +
         "Pass `tenant` to `on`, or send the event for a `principal` with the run's tenant",
     )
-  const { rowCount } = await executor.query(INSERT_EVENT, [
-    key[2],
-    run.number,
-    type,
-    version,
-    payload,
-  ])
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
+  const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'
+  const subject = `'${workflow.name}' with the ID '${toStoredText(id)}'`
+  const columns = [key[2], run.number, type, version, payload]
+  const { rowCount } = await (eventKey === undefined
+    ? executor.query(INSERT_EVENT, columns)
+    : executor.query(INSERT_KEYED_EVENT, [...columns, eventKey.key, eventKey.fingerprint, result]))
+  if (rowCount === 0 && eventKey !== undefined) {
+    const first = await findFirstResult(executor, { rowId: key[2], subject }, eventKey)
+    if (first !== undefined) return first
+  }
   if (rowCount === 0 && mayBeNeeded)
     throw new HoldfastError('HF_WORKFLOW_EVENTS_FULL', {
-      detail:
-        `'${workflow.name}' with the ID '${toStoredText(id)}' ` +
-        `already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
+      detail: `${subject} already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
     })
-  if (run.status === 'running') {
+  if (result === 'sent') {
     await access.onChange('event-received', [runId], type)
-    return 'sent'
+    return result
   }
   const detail = `'${type}' arrived, but the run ${mayBeNeeded ? 'has not started' : `is ${run.status}`}`
   await access.onChange(rowCount === 0 ? 'event-dropped' : 'event-unmatched', [runId], detail)
-  return mayBeNeeded ? 'not-started' : 'too-late'
+  return result
 }

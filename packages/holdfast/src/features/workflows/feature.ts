@@ -17,7 +17,7 @@ export const workflowsFeature: Feature = {
   isUsedBy: ({ service }) => service.workflows.length > 0,
   requires: [jobsFeature],
   migrations: WORKFLOW_MIGRATIONS,
-  bucketTables: ['workflow_event', 'workflow_output', 'workflow_step'],
+  bucketTables: ['workflow_event', 'workflow_event_key', 'workflow_output', 'workflow_step'],
   shardTables: ['workflow_release', 'workflow_start'],
   operations: withStoredNames(WORKFLOW_OPERATIONS),
   attach(context) {

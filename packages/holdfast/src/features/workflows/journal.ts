@@ -6,6 +6,7 @@
  */
 import { assert, type Code } from '../../base/errors/index.ts'
 import type { WorkflowChange } from '../../telemetry/index.ts'
+import type { ReceivedRecord } from './received-values.ts'
 import {
   type Attempts,
   type Entry,
@@ -33,6 +34,8 @@ export interface Header {
   readonly timeoutMs?: number | undefined
   /** True if an earlier cycle has passed a pivot. */
   readonly hasEarlierPivot?: boolean | undefined
+  /** What the function has received as its input. */
+  readonly received?: ReceivedRecord | undefined
   /** The names of the first few steps in progress. */
   readonly steps?: readonly string[] | undefined
   /** Increases when a step replaces its part of the output stream. */

@@ -17,7 +17,7 @@
  *       effects. If the function catches a step's error, that step is compensated before the next one starts.
  *   P7. The timeout never undoes a run that has no step left. Timers and events from before the timeout count
  *       even if the worker is late, and calls in flight get to finish.
- *   P8. An event that a wait cannot read blocks neither later events nor the timeout of the wait.
+ *   P8. Neither a timeout nor a later event overtakes an event that cannot be read or matched (`pending-events.ts`).
  *   P9. When the function has ended, the run finishes its open steps, except that it stops and compensates those that
  *       have lost (`open-steps.ts`). Until then, a wait that has lost takes no event, and such a pivot does not start.
  *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
@@ -35,7 +35,8 @@ import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { findLostSteps, findSleepsBeforeSteps, findUnhandledSteps } from './open-steps.ts'
 import { type Action, halt, stateAfter, withAttempts } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
-import { parseEvent, parseInput, Replay, type ReplaySource, type StoredEvent } from './replay.ts'
+import type { PendingEvent } from './pending-events.ts'
+import { Replay, type ReplaySource } from './replay.ts'
 import type { CallRequest, FunctionRequest, Request, TimerRequest } from './requests.ts'
 import {
   type Attempts,
@@ -59,12 +60,6 @@ import {
   encodeResult,
   workflowValues,
 } from './values.ts'
-
-/** An event that no wait has taken. */
-export interface PendingEvent extends StoredEvent {
-  readonly number: number
-  readonly receivedAtMs: number
-}
 
 /** The events and the cancellation that have been sent to a run. */
 export interface Inbox {
@@ -142,7 +137,6 @@ export interface Plan {
 const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
-const EVENT_RECHECK_MS = { min: 1_000, max: 300_000 }
 
 /** The share of a key's retention in which attempts may start. The rest is for the last attempt to arrive. */
 const KEY_RETENTION_RATIO = 0.98
@@ -245,6 +239,7 @@ class Planner {
     }
     if (this.#replay.misfit !== undefined) end = this.#parkForMistake()
     else this.#noteSteps()
+    this.#replay.recordValues(journal)
     const proposal = this.#propose()
     const hasTimedOut =
       journal.failure?.reason === 'timeout' &&
@@ -354,7 +349,9 @@ class Planner {
     // release with a shorter one could time the run out, and compensate it.
     if ((timeoutMs ?? Infinity) > (journal.header.timeoutMs ?? Infinity))
       journal.setHeader({ timeoutMs })
-    this.#replay.checkEventTypes(this.#circumstances.inbox.events.map(({ type }) => type))
+    const { events } = this.#circumstances.inbox
+    if (events.length > 0) await this.#replay.checkEvents(events, journal)
+    this.#replay.recordValues(journal)
     this.#recordChanges()
     do await this.#decideFailure()
     while (
@@ -512,6 +509,7 @@ class Planner {
     if (found === undefined) return false
     const entry = journal.deliver(found)
     await this.#replay.deliver(entry)
+    this.#replay.recordValues(journal)
     // A detached step that the function has just missed can change the answer of a `since` (`since.ts`).
     const { answers, unreachedCount, problem } = this.#replay
     if (answers.size > 0 && unreachedCount > 0 && problem === undefined)
@@ -590,6 +588,8 @@ class Planner {
     const journal = this.#journal
     const endings: { name: string; entry: Entry; atMs: number; event: PendingEvent | undefined }[] =
       []
+    // A sleep that races with a wait is a timeout too.
+    const hasWait = timers.some(({ kind }) => kind === 'wait')
     for (const request of timers) {
       const { name } = request
       const entry = journal.get(name)
@@ -597,7 +597,7 @@ class Planner {
       const { dueAtMs } = entry.step
       const event = await this.#findEvent(request, dueAtMs)
       if (event === undefined ? !this.#isDue(dueAtMs) : !this.#replay.isAwaited(name)) continue
-      if (event === undefined && request.kind === 'wait' && this.#circumstances.isInTransaction)
+      if (event === undefined && hasWait && this.#circumstances.isInTransaction)
         this.#hasDueWork = true
       else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
     }
@@ -608,7 +608,7 @@ class Planner {
     if (first === undefined) return undefined
     const { event } = first
     if (event !== undefined) journal.takenEvents.push(event.number)
-    this.#dependsOnEvents ||= event === undefined && first.entry.kind === 'wait'
+    this.#dependsOnEvents ||= event === undefined && hasWait
     const output =
       event && JSON.stringify({ type: event.type, payload: event.payload, version: event.version })
     const endedAtMs = this.#circumstances.now.earliestMs
@@ -616,7 +616,6 @@ class Planner {
       state: 'succeeded',
       output: output ?? '',
       endedAtMs,
-      setback: undefined,
     })
     journal.notices.push({ change: 'step-completed', entry, detail: event?.type })
     return entry
@@ -639,41 +638,12 @@ class Planner {
    * Returns the first event that ends a wait. An event counts if it arrived by the timeouts of the wait and
    * of the run, so the result does not depend on how late the worker is (P7).
    */
-  async #findEvent(
-    { name, types, match }: TimerRequest,
-    dueAtMs: number,
-  ): Promise<PendingEvent | undefined> {
-    const { inbox, source, now } = this.#circumstances
-    const journal = this.#journal
-    let error: string | undefined
-    for (const event of inbox.events) {
-      if (!types.includes(event.type) || journal.takenEvents.includes(event.number)) continue
-      if (event.receivedAtMs > Math.min(dueAtMs, this.#timeoutAtMs)) continue
-      try {
-        const parsed = await parseEvent(source.workflow, event)
-        // The function was declared for these types.
-        const isMatch: unknown = match === undefined || match(parsed as never)
-        if (isMatch instanceof Promise) throw new TypeError('`match` must not be async')
-        if (isMatch) return event
-      } catch (cause) {
-        error ??= `an event cannot be read or matched: ${describeProblem(cause)}`
-      }
-    }
-    const entry = journal.get(name)
-    if (entry === undefined || (error ?? entry.step.setback) === undefined) return undefined
-    if (error === undefined) return void journal.set(withAttempts(entry, { setback: undefined }))
-    // An event could not be read or matched. Record the error, and check again at growing intervals, because
-    // another release may be able to read the event (P8).
-    const { sinceMs = now.earliestMs } = entry.step.setback ?? {}
-    const { min, max } = EVENT_RECHECK_MS
-    const retryAtMs = now.latestMs + Math.min(Math.max(min, now.earliestMs - sinceMs), max)
-    if (entry.step.setback === undefined)
-      journal.notices.push({ change: 'step-failed', entry, detail: error })
-    journal.set(
-      withAttempts(entry, { setback: { error, failures: 0, sinceMs, retriedMs: 0, retryAtMs } }),
+  #findEvent(request: TimerRequest, dueAtMs: number): Promise<PendingEvent | undefined> {
+    const { takenEvents } = this.#journal
+    const events = this.#circumstances.inbox.events.filter(
+      ({ number }) => !takenEvents.includes(number),
     )
-    this.#isDue(retryAtMs)
-    return undefined
+    return this.#replay.events.find(request, events, Math.min(dueAtMs, this.#timeoutAtMs))
   }
 
   /** Finishes the run, or begins its next cycle, after the function and its steps have ended. */
@@ -987,7 +957,7 @@ class Planner {
     const work = async (context: object): Promise<void> => {
       const own = {
         id: unqualifyId(source.runId),
-        input: await parseInput(source),
+        input: await this.#replay.readInput(),
         failure: { ...failure, data: decodeResult(failure.data) },
       }
       // The function was declared for this workflow's input, contract and database.

@@ -29,6 +29,7 @@ import { createLogger } from '../../telemetry/index.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, listOtherProgramsNames } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
+import { type PendingEvent, pendingEventsSql } from './pending-events.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
 import { selectArchive } from './store.ts'
@@ -72,7 +73,7 @@ interface StoredRun extends Key, Pick<ReplaySource, 'runId' | 'input' | 'version
   readonly isParked: boolean
   readonly wakes: number
   readonly savedBy: string | null
-  readonly eventTypes: readonly string[]
+  readonly events: readonly PendingEvent[]
 }
 
 /** The result of one replay. */
@@ -147,7 +148,7 @@ const SELECT_RUNS = `
   select tenant, id, wakes, ${IS_PARKED_SQL} as "isParked", ${SAVED_BY_SQL} as "savedBy",
     run_id as "runId", context->'principal' as principal, input::text, version, checkpoint::text, status,
     -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
-    array(select distinct type from hf.workflow_event where run = job.id and wakes > 0) as "eventTypes",
+    ${pendingEventsSql('run = job.id and wakes > 0')} as events,
     case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
   from json_to_recordset($2::text::json) as given(tenant text, id uuid)
   join hf.job using (tenant, id)
@@ -295,7 +296,7 @@ async function findProblem(
     { ...run, service, workflow, principal: run.principal ?? undefined },
     journal,
   )
-  replay.checkEventTypes(run.eventTypes)
+  await replay.checkEvents(run.events, journal)
   for (const { name: step, step: task } of journal.entries) {
     if (task.state !== 'succeeded') continue
     const { output, isTransformed } = task

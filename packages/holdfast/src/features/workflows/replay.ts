@@ -18,7 +18,6 @@ import { unqualifyId } from '../../execution/auth/index.ts'
 import { describeError, toStoredKey, toStoredText } from '../../execution/background/index.ts'
 import {
   deepFreeze,
-  describeIssues,
   type EdgeOperation,
   jobOperation,
   type JobProgress,
@@ -26,16 +25,14 @@ import {
   Refused,
   type Service,
   StepFailed,
-  voidSchema,
   type Workflow,
 } from '../../model/index.ts'
-import { validate } from '../../model/serialization/index.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/index.ts'
-import { decodeValue } from '../jobs/index.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { EventReader, type PendingEvent } from './pending-events.ts'
 import { RunProgress } from './progress.ts'
+import { receive, type ReceivedRecord, type StoredValue } from './received-values.ts'
 import {
-  type CallRequest,
   type FunctionRequest,
   type Options,
   type Request,
@@ -44,6 +41,7 @@ import {
 } from './requests.ts'
 import { type Answers, searchAnswers } from './since.ts'
 import { type Entry, mayHaveEffect, savedOutputOf } from './states.ts'
+import { eventValue, inputValue, resultValue, type StoredEvent } from './value-schemas.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
 /** What a function runs with, besides its journal. */
@@ -65,14 +63,6 @@ export type FunctionOutcome =
   | { readonly kind: 'again'; readonly input: unknown }
   | { readonly kind: 'aborted'; readonly code: string }
   | { readonly kind: 'failed'; readonly step: string }
-
-/** An event as it is stored. */
-export interface StoredEvent {
-  readonly type: string
-  /** JSON text. */
-  readonly payload: string
-  readonly version: number
-}
 
 /** The empty trace in which the function runs. It needs no real one, because it logs nothing outside its steps. */
 const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined }
@@ -135,7 +125,11 @@ export class Replay {
     step: undefined,
     onUnhandled: (error) => this.#onUnhandled(error),
   }
+  readonly events: EventReader
   readonly #source: ReplaySource
+  #inputRecord: ReceivedRecord | undefined
+  /** The records of results that the journal does not have yet, by the name of the step. */
+  readonly #newRecords = new Map<string, ReceivedRecord | undefined>()
   readonly #open = new Map<string, Request>()
   readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
@@ -156,6 +150,8 @@ export class Replay {
   private constructor(source: ReplaySource, journal: Journal, given: Answers) {
     this.#source = source
     this.#isReplaying = journal.size > 0
+    this.events = new EventReader(source.workflow)
+    this.#inputRecord = journal.header.received
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
     const recorded = journal.entries.filter(({ kind }) => kind === 'since')
@@ -177,7 +173,7 @@ export class Replay {
   ): Promise<Replay> {
     const replay = new Replay(source, journal, given)
     try {
-      replay.#start(await parseInput(source))
+      replay.#start(await replay.readInput())
     } catch (error) {
       return Object.assign(replay, { misfit: describeProblem(error) })
     }
@@ -243,16 +239,30 @@ export class Replay {
     return [...this.answers.keys()].filter((name) => this.answers.get(name))
   }
 
+  /** Reports a mistake if the run holds an event that this release cannot read or match. */
+  async checkEvents(events: readonly PendingEvent[], journal: Journal): Promise<void> {
+    try {
+      await this.events.check(events, this.ending === undefined ? this.open : [], journal)
+    } catch (error) {
+      this.reportMistake(describeProblem(error))
+    }
+  }
+
   /**
-   * Reports a mistake if the run holds an event whose type the workflow no longer declares. If the type was
-   * renamed, the event would otherwise never end the wait that it was sent for.
+   * Records the values that the function has received (`received-values.ts`). That needs no save of its own, because
+   * every effect follows a save, or commits with one.
    */
-  checkEventTypes(types: readonly string[]): void {
-    const unknown = types.find((each) => !Object.hasOwn(this.#source.workflow.events, each))
-    if (unknown !== undefined)
-      this.reportMistake(
-        `The run holds an event '${unknown}', which is not in \`events\`. Keep that type, and wait for it too`,
-      )
+  recordValues(journal: Journal): void {
+    // A wrong value may be the cause of the problem, so a corrected schema must still be able to replace it.
+    if ((journal.failure === undefined ? this.problem : this.misfit) !== undefined) return
+    const { isChanged, header } = journal
+    if (header.received !== this.#inputRecord) journal.setHeader({ received: this.#inputRecord })
+    for (const [name, received] of this.#newRecords) {
+      const entry = journal.get(name)
+      if (entry !== undefined) journal.set(entry, { received })
+    }
+    this.#newRecords.clear()
+    journal.isChanged = isChanged
   }
 
   reportMistake(mistake: string): void {
@@ -303,29 +313,29 @@ export class Replay {
 
   /** Returns a new copy of a step's result. @throws if this release's schema does not accept it. */
   async outputOf(entry: Entry): Promise<unknown> {
-    const { name, step } = entry
     const output = savedOutputOf(entry)
-    const request = this.requests.get(name)
-    if (request?.kind === 'child' && request.workflow === undefined)
-      return decodeValue(request.job, 'result', output || null)
-    const value = decodeResult(output)
-    if (request?.kind === 'wait' && value !== undefined)
-      // The cast is safe because the planner stores the event as the output of its wait.
-      return parseEvent(this.#source.workflow, value as StoredEvent)
-    if (
-      request?.kind === 'call' &&
-      step.state === 'succeeded' &&
-      !step.isTransformed &&
-      !step.isAssumed
-    )
-      return parseOutput(request, value)
-    if (request === undefined || !('result' in request) || request.result === undefined)
-      return value
-    const parsed = await validate(request.result, value)
-    if (parsed.issues === undefined) return parsed.value
-    throw workflowValues.invalidValue(
-      `its stored result does not match \`result\`: ${describeIssues(parsed.issues)}`,
-    )
+    const request = this.requests.get(entry.name)
+    if (request?.kind === 'wait' && output) {
+      const event: StoredEvent = JSON.parse(output)
+      const payload = await this.#receive(entry, eventValue(this.#source.workflow, event))
+      return { type: event.type, payload }
+    }
+    const stored = request && resultValue(request, entry)
+    return stored === undefined ? decodeResult(output) : this.#receive(entry, stored)
+  }
+
+  async #receive({ name, received }: Entry, stored: StoredValue): Promise<unknown> {
+    const { value, record } = await receive(stored, this.#newRecords.get(name) ?? received)
+    if (record !== received) this.#newRecords.set(name, record)
+    return value
+  }
+
+  /** Returns a new copy of the input of the run's cycle. @throws HF_WORKFLOW_INVALID */
+  async readInput(): Promise<unknown> {
+    const { workflow, input, version } = this.#source
+    const { value, record } = await receive(inputValue(workflow, input, version), this.#inputRecord)
+    this.#inputRecord = record
+    return value
   }
 
   #start(input: unknown): void {
@@ -520,41 +530,4 @@ function findDifference(entry: Entry, request: Request, isCommitted: boolean): s
   if (entry.isPivot !== request.isPivot) return 'has changed whether it is the pivot'
   const isKept = entry.compensation === undefined || entry.compensation === request.compensation
   return isKept ? undefined : 'has lost or changed its `compensate`'
-}
-
-/** Returns a new copy of the input of a run's cycle. @throws HF_WORKFLOW_INVALID */
-export function parseInput({ workflow, input, version }: ReplaySource): Promise<unknown> {
-  const { job } = workflow
-  return workflowValues.parseStored(job.input, job, input, version, 'the stored input')
-}
-
-/** Returns an event as a wait returns it. @throws HF_WORKFLOW_INVALID */
-export async function parseEvent(
-  { events }: Workflow,
-  { type, payload, version }: StoredEvent,
-): Promise<{ readonly type: string; readonly payload: unknown }> {
-  const source = events[type]
-  const what = `the event '${type}'`
-  if (source === undefined) throw workflowValues.invalidValue(`${what} is no longer in \`events\``)
-  const declared = '~standard' in source ? { payload: source, version, upcast: {} } : source.event
-  const parsed = await workflowValues.parseStored(
-    declared.payload,
-    declared,
-    payload,
-    version,
-    what,
-  )
-  return { type, payload: parsed }
-}
-
-/** Parses a saved output as if the callee had sent it now, so that new defaults apply. */
-async function parseOutput({ operation, target }: CallRequest, value: unknown): Promise<unknown> {
-  const { output: schema } = operation.operation
-  if (schema === voidSchema) return undefined
-  const parsed = await validate(schema, value)
-  if (parsed.issues === undefined) return parsed.value
-  throw workflowValues.invalidValue(
-    `its stored result does not match the output of ${target}: ${describeIssues(parsed.issues)}. ` +
-      'Let the schema accept it, for example with a default',
-  )
 }

@@ -14,7 +14,7 @@
 import { Wakeup } from '../../base/async/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
-import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { type FinalStatement, findDatabaseError, type Transaction } from '../../db/index.ts'
 import {
   classifyError,
   describeLostLease,
@@ -54,6 +54,7 @@ import {
 } from './outcomes.ts'
 import { OutputWriter } from './output-writer.ts'
 import { describeParking } from './parking.ts'
+import { describeLeftOver, type LeftOverEvent, selectLeftOver } from './pending-events.ts'
 import { type Inbox, isTransactional, type Plan, plan } from './planner.ts'
 import { RunProgress } from './progress.ts'
 import { Replay, type ReplaySource } from './replay.ts'
@@ -124,6 +125,8 @@ export class WorkflowAttempt implements WorkAttempt {
   #isInboxStale = false
   #quietSteps: ReadonlySet<string> = new Set()
   #proposeAtMs: number | undefined
+  /** The events that the last save has found, if it has ended the run and read them. */
+  #leftOver: readonly LeftOverEvent[] | undefined
   #commits: number
   #stop: 'handover' | 'lost' | undefined
   /** What `recordInterruptions` has changed, until that has been saved. */
@@ -252,7 +255,12 @@ export class WorkflowAttempt implements WorkAttempt {
     const { id, checkpoint, next_status: status } = saved.save.row
     if (saved.next.kind === 'yield')
       this.#runtime.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
-    if (status === 'completed') this.#runtime.onEnded(claimed.id)
+    if (status === 'completed') {
+      const events = this.#leftOver ?? this.#inbox.events
+      if (events.length > 0)
+        this.#reporter.report({ change: 'event-left-over', detail: describeLeftOver(events) })
+      this.#runtime.onEnded(claimed.id)
+    }
     return {
       status,
       isFailure: this.#lastResult === 'failed',
@@ -295,7 +303,7 @@ export class WorkflowAttempt implements WorkAttempt {
         subject: 'the cancellation of its children',
         advice: 'Cancel them with `holdfast workflows cancel --all`',
         work,
-        save: ({ save }) => toStatements(save),
+        save: ({ save }) => this.#statementsOf(save),
       })
       return this.#accept(prepared, 1)
     } catch (error) {
@@ -430,14 +438,27 @@ export class WorkflowAttempt implements WorkAttempt {
       (claimed.parent !== null && save.row.next_status === 'completed')
     if (!isAlone && (await this.#runtime.groupCommit.save(save))) return true
     try {
-      await this.#retrier.persist(() =>
-        serviceContext.database.queryAll(toStatements(save), { isAtomic: true }),
+      const statements = this.#statementsOf(save)
+      const results = await this.#retrier.persist(() =>
+        serviceContext.database.queryAll(statements, { isAtomic: true }),
       )
+      statements.at(-1)?.onRows?.(results.at(-1)?.rows ?? [])
       return true
     } catch (error) {
       if (isFenced(error)) return false
       throw error
     }
+  }
+
+  /**
+   * Returns the statements of a save. One that ends the run then reads its events, while the row is locked. So an
+   * event is either reported as left over, or its sender learns that it is too late.
+   */
+  #statementsOf(save: Save): readonly FinalStatement[] {
+    const statements = toStatements(save)
+    const hasEnded = save.row.next_status === 'completed'
+    if (!hasEnded || Object.keys(this.#source.workflow.events).length === 0) return statements
+    return [...statements, selectLeftOver(this.lease.id, (events) => (this.#leftOver = events))]
   }
 
   /** Adopts a plan that has been saved, or that has changed nothing, and reports it. */
@@ -567,7 +588,7 @@ export class WorkflowAttempt implements WorkAttempt {
         ? "Raise it to at most 60 seconds in the step's options"
         : 'Move the slow work to a job',
       work,
-      save: ({ save }) => toStatements(save),
+      save: ({ save }) => this.#statementsOf(save),
     })
   }
 

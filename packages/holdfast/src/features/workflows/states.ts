@@ -9,6 +9,7 @@ import type { Code } from '../../base/errors/index.ts'
 import type { AttemptRecord } from '../../execution/work/index.ts'
 import type { WorkflowFailure } from '../../model/index.ts'
 import type { StepKind } from '../../telemetry/index.ts'
+import type { ReceivedRecord } from './received-values.ts'
 
 /** A `WorkflowFailure` whose `data` is the text from `encodeResult`. */
 export type StoredFailure = WorkflowFailure & { readonly data?: string | undefined }
@@ -192,6 +193,8 @@ export interface Entry extends StepIdentity {
   /** The compensation, once it has begun. */
   readonly undo?: Task | undefined
   readonly delivery: Delivery
+  /** What the function has received as the step's result, if that has a schema. */
+  readonly received?: ReceivedRecord | undefined
   readonly children?: Children | undefined
 }
 

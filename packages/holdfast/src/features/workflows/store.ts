@@ -14,7 +14,6 @@ import { hash } from 'node:crypto'
 import {
   atMs,
   type Database,
-  epochMs,
   inMs,
   isHeldSql,
   queryByIndex,
@@ -24,6 +23,7 @@ import type { Lease } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
 import { updateHeldSql } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
+import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './planner.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
@@ -149,6 +149,8 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const { header, takenEvents, restartedSteps, recentEntries } = journal
   const fields = describeSave(options)
   let checkpoint = writeCheckpoint(journal, fields)
+  // Archiving cannot move the record of the input.
+  const charsMax = CHECKPOINT_CHARS_MAX + JSON.stringify(header.received ?? '').length
   for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
     checkpoint = JSON.stringify({
@@ -158,7 +160,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       hasEarlierPivot: journal.phase.state === 'committed' || header.hasEarlierPivot,
     })
     add(BEGIN_CYCLE, id)
-  } else if (checkpoint.length > CHECKPOINT_CHARS_MAX && recentEntries.length > 0) {
+  } else if (checkpoint.length > charsMax && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
     add(ARCHIVE, id, names, recentEntries.map(writeEntry))
     journal.archive()
@@ -392,6 +394,8 @@ const SAVE_GROUP = `
     ) as locked
   where job.ctid = locked.ctid
     and ${guardSql(field)}
+    -- A run that is woken as it ends is saved alone, because that save also reads the events that are left over.
+    and (given.next_status <> 'completed' or job.wakes = given.seen_wakes)
     and ${isHeldSql('job.bucket')}
   returning given.id::text, given.owner`
 
@@ -426,15 +430,7 @@ export async function saveGroup<S extends Save>(
  */
 const READ_INBOX = `
   select wakes, cancel_reason as "cancelReason",
-    (
-      select coalesce(json_agg(json_build_object(
-        'number', number, 'type', type, 'version', version, 'payload', payload,
-        'receivedAtMs', ${epochMs('received_at')}
-      ) order by number), '[]')
-      from hf.workflow_event
-      where run = $3::uuid
-        and wakes <> $6::int
-    ) as events
+    ${pendingEventsSql('run = $3::uuid and wakes <> $6::int')} as events
   from hf.job
   where (name, tenant, id) = ($1, $2, $3::uuid)
     and owner = $4

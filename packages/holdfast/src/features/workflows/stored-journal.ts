@@ -31,7 +31,7 @@ type StoredAttempts = Pick<Attempts, 'input' | 'sentAtMs' | 'keyExpiresAtMs'> &
   Fields<{ mayHaveEffect: boolean; wasRefused: boolean }>
 
 type StoredEntry = StepIdentity &
-  Pick<Entry, 'position' | 'startedAtMs'> &
+  Pick<Entry, 'position' | 'startedAtMs' | 'received'> &
   StoredAttempts &
   Fields<{
     generation: number
@@ -165,12 +165,20 @@ function readEntry(stored: StoredEntry): Entry {
   const step = {
     ...readAttempts(stored),
     history: stored.history,
-    setback: undo === undefined ? stored.setback : undefined,
+    // Version 0.2 gives a wait a setback for an event that it cannot read.
+    setback: undo === undefined && kind !== 'wait' ? stored.setback : undefined,
     ...(readOutcome(stored) ??
       (undo === undefined ? readProgress(stored) : { state: 'stopped' as const })),
   }
   const identity = { name, kind, target, isPivot, compensation, position, startedAtMs, generation }
-  return { ...identity, step, undo, delivery: readDelivery(stored), children }
+  return {
+    ...identity,
+    step,
+    undo,
+    delivery: readDelivery(stored),
+    children,
+    received: stored.received,
+  }
 }
 
 function readAttempts({

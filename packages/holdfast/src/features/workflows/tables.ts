@@ -79,9 +79,32 @@ comment on column hf.workflow_start.source is 'Hash of the version and the text 
 comment on column hf.workflow_start.runs   is 'Some runs that the code of the process has fitted';
 `
 
+const EVENT_KEYS = `
+create table hf.workflow_event_key (
+  run         uuid not null,
+  key         text collate "C" not null,
+  fingerprint text not null,
+  result      text not null,
+  ordinal     int not null,
+  ${BUCKET_COLUMN},
+  primary key (run, key)
+);
+create index workflow_event_key_ordinal on hf.workflow_event_key (run, ordinal);
+comment on table hf.workflow_event_key is 'The latest idempotency keys with which events were sent to each run';
+
+create or replace function hf.delete_run(deleted uuid) returns void language plpgsql set enable_seqscan = off as $$
+begin
+  delete from hf.workflow_step where run = deleted;
+  delete from hf.workflow_event where run = deleted;
+  delete from hf.workflow_event_key where run = deleted;
+  delete from hf.workflow_output where run = deleted;
+end $$;
+`
+
 /** See `Feature.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
   { number: 2, name: 'retained_children', sql: RETAINED_CHILDREN },
   { number: 3, name: 'starts', sql: STARTS },
+  { number: 4, name: 'event_keys', sql: EVENT_KEYS },
 ]

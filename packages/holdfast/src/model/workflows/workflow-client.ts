@@ -117,9 +117,13 @@ export interface WorkflowWriter extends WorkflowReader {
   start<Input>(workflow: WorkflowReference<Input>, input: NoInfer<Input>): Promise<StartedWorkflow>
   /**
    * Sends one of the workflow's `events` to a run, which keeps it until a `wait` takes it. `not-started` means that
-   * it is kept in case the run starts. `too-late` means that the run has ended or is being compensated. Both are logged.
+   * it is kept in case the run starts. `too-late` means that the run has ended or is being compensated.
+   * An event that is left when its run ends is logged, and listed by `holdfast workflows list --status unmatched`.
    *
-   * @throws HF_WORKFLOW_INVALID (effect none) if the type, the payload or the ID is invalid.
+   * @param options - A repeated `idempotencyKey` sends nothing, and returns the first result. It has 1 to 255
+   *   characters. A run keeps its latest 10,000 keys for as long as the run is retained.
+   * @throws HF_WORKFLOW_INVALID (effect none) if the type, the payload, the ID or the key is invalid.
+   * @throws HF_WORKFLOW_CONFLICT (effect none) if the run has received the key with another type or payload.
    * @throws HF_WORKFLOW_EVENTS_FULL (effect none) if the run holds 1,000 events or 4 MiB that no wait has taken.
    */
   send<Events, Type extends keyof Events & string>(
@@ -127,6 +131,7 @@ export interface WorkflowWriter extends WorkflowReader {
     id: string,
     type: Type,
     payload: NoInfer<Events[Type]>,
+    options?: { readonly idempotencyKey?: string | undefined },
   ): Promise<'sent' | 'not-started' | 'too-late'>
   /** Cancels a run. A step that is running gets its `signal` aborted within about a second. */
   cancel(workflow: WorkflowReference, id: string): Promise<CancelWorkflowResult>

@@ -150,7 +150,12 @@ const ASSIGN_JOBS = `
   where kind = 'workflow' and entry.name = substr(assigned.name, ${WORKFLOW_JOB_PREFIX.length + 1}) and item = run_id`
 
 // These need their own snapshots, because `ASSIGN_JOBS` may have waited for a transaction that added rows.
-const ASSIGN_ROWS_OF_RUNS = ['workflow_step', 'workflow_event', 'workflow_output'].map(
+const ASSIGN_ROWS_OF_RUNS = [
+  'workflow_step',
+  'workflow_event',
+  'workflow_event_key',
+  'workflow_output',
+].map(
   (table) => `update hf.${table} as stored set bucket = given.bucket from ${GIVEN}
     where run = position[3]::uuid and stored.${IS_UNASSIGNED}`,
 )
