@@ -53,16 +53,16 @@ async function start(given: typeof body): Promise<void> {
 }
 
 for (const child of [transfer, middle])
-  for (const [account, delay, answer, expected] of [
+  for (const [account, delay, result, expected] of [
     ['ada', '5s', 'canceled', ['compensated', 'refunded']],
     ['ada', '13s', 'pending', ['completed', 'paid']],
     ['closed', '13s', 'pending', ['compensated', 'refunded']],
     ['ada', '25s', 'too-late', ['completed', 'paid']],
   ] as const)
-    test(`a cancellation after ${delay} of a payout to '${account}' through '${child.name}' is ${answer}`, async () => {
+    test(`a cancellation after ${delay} of a payout to '${account}' through '${child.name}' is ${result}`, async () => {
       await start((w) => w.child('transfer', child, account, { compensate: false }))
       await app.advance(delay)
-      assert.equal(await app.workflows.cancel(payout, 'p1'), answer)
+      assert.equal(await app.workflows.cancel(payout, 'p1'), result)
       await app.advance('30s')
 
       assert.deepEqual([(await app.workflows.get(payout, 'p1'))?.status, ...ledger], expected)

@@ -29,7 +29,7 @@ export function assumeOutcome(
   const isBackward = undo !== undefined || journal.failure !== undefined
   const ended = { setback: undefined, endedAtMs: nowMs, isAssumed: true }
   if (isTimerEntry(entry))
-    throw new RepairRefused(`waits in step '${name}'`, 'Send it an event that it can read.')
+    throw new RepairRefused(`waits in step '${name}'`, 'Send it an event, or wait for its timeout.')
   if (outcome === 'succeeded') {
     if (result === undefined && !isBackward)
       throw new RepairRefused(

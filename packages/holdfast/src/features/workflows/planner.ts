@@ -510,9 +510,9 @@ class Planner {
     const entry = journal.deliver(found)
     await this.#replay.deliver(entry)
     this.#replay.recordValues(journal)
-    // A detached step that the function has just missed can change the answer of a `since` (`since.ts`).
-    const { answers, unreachedCount, problem } = this.#replay
-    if (answers.size > 0 && unreachedCount > 0 && problem === undefined)
+    // A detached step that the function has just missed can change the decision of a `since` (`since.ts`).
+    const { decisions, unreachedCount, problem } = this.#replay
+    if (decisions.size > 0 && unreachedCount > 0 && problem === undefined)
       this.#replay = await Replay.of(this.#circumstances.source, journal)
     this.#recordChanges()
     if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)

@@ -39,7 +39,7 @@ import {
   RequestBuilder,
   type TimerRequest,
 } from './requests.ts'
-import { type Answers, searchAnswers } from './since.ts'
+import { type Decisions, searchDecisions } from './since.ts'
 import { type Entry, mayHaveEffect, savedOutputOf } from './states.ts'
 import { eventValue, inputValue, resultValue, type StoredEvent } from './value-schemas.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
@@ -113,7 +113,7 @@ export class Replay {
   /** Every step that the function has asked for, in order. */
   readonly requests: Map<string, Request> = new Map()
   /** What `since` has returned, by the name of its entry. */
-  readonly answers: Map<string, boolean> = new Map()
+  readonly decisions: Map<string, boolean> = new Map()
   ending: FunctionOutcome | undefined
   /** How this release differs from the journal, if it does. The release then cannot even compensate the run. */
   misfit: string | undefined
@@ -133,8 +133,8 @@ export class Replay {
   readonly #open = new Map<string, Request>()
   readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
-  /** The answers to `since` that the journal has recorded, or that the search is trying. */
-  readonly #given: Answers
+  /** The decisions of `since` that the journal has recorded, or that the search is trying. */
+  readonly #given: Decisions
   /** The step of each error that `deliver` has thrown into the function. */
   readonly #failedSteps = new Map<unknown, string>()
   readonly #hasPassedPivot: boolean
@@ -147,7 +147,7 @@ export class Replay {
   /** True until the function has received every outcome that an earlier execution has saved. */
   #isReplaying: boolean
 
-  private constructor(source: ReplaySource, journal: Journal, given: Answers) {
+  private constructor(source: ReplaySource, journal: Journal, given: Decisions) {
     this.#source = source
     this.#isReplaying = journal.size > 0
     this.events = new EventReader(source.workflow)
@@ -163,13 +163,13 @@ export class Replay {
 
   /** Runs the function until it has received every outcome that it received before. It never rejects. */
   static of(source: ReplaySource, journal: Journal): Promise<Replay> {
-    return searchAnswers((given) => Replay.#withAnswers(source, journal, given))
+    return searchDecisions((given) => Replay.#withDecisions(source, journal, given))
   }
 
-  static async #withAnswers(
+  static async #withDecisions(
     source: ReplaySource,
     journal: Journal,
-    given: Answers,
+    given: Decisions,
   ): Promise<Replay> {
     const replay = new Replay(source, journal, given)
     try {
@@ -236,7 +236,7 @@ export class Replay {
 
   /** The names of the entries that record where `since` has returned true. */
   get changes(): readonly string[] {
-    return [...this.answers.keys()].filter((name) => this.answers.get(name))
+    return [...this.decisions.keys()].filter((name) => this.decisions.get(name))
   }
 
   /** Reports a mistake if the run holds an event that this release cannot read or match. */
@@ -412,7 +412,7 @@ export class Replay {
     const name = typeof given === 'string' ? toStoredKey(given) : given
     const subject = `Step '${name}'`
     this.#assertInFunction(subject)
-    if (this.requests.has(name) || this.answers.has(name) || name === ON_COMPENSATED)
+    if (this.requests.has(name) || this.decisions.has(name) || name === ON_COMPENSATED)
       this.#reject(`${subject} is used twice. Give each its own name, such as \`${name}:\${n}\``)
     let request: Request
     try {
@@ -495,8 +495,8 @@ export class Replay {
   #since(change: string): boolean {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
-    const isApplied = this.answers.get(name) ?? this.#given.get(name) ?? !this.#isPast
-    this.answers.set(name, isApplied)
+    const isApplied = this.decisions.get(name) ?? this.#given.get(name) ?? !this.#isPast
+    this.decisions.set(name, isApplied)
     return isApplied
   }
 }

@@ -1,23 +1,23 @@
 /**
- * Finds the answers to `w.since` with which a function fits a journal.
+ * Finds the decisions of `w.since` with which a function fits a journal.
  *
- * The entry that records an answer is only a first guess. A release without the condition writes none, and ignores
+ * The entry that records a decision is only a first guess. A release without the condition writes none, and ignores
  * those that exist. So the steps that a run has taken decide.
  *
- * Each name has one answer in a cycle. That is enough even in a loop that several releases have worked on, because a
- * release advances only a run whose whole journal it fits. An answer for each call would also accept journals that no
+ * Each name has one decision in a cycle. That is enough even in a loop that several releases have worked on, because a
+ * release advances only a run whose whole journal it fits. A decision for each call would also accept journals that no
  * release can have written, and could skip or repeat a step that two conditions have moved.
  */
 
 /** What `since` returns, by the name of its entry. */
-export type Answers = ReadonlyMap<string, boolean>
+export type Decisions = ReadonlyMap<string, boolean>
 
 /** The part of a `Replay` that the search reads. */
 interface Trial {
   readonly misfit: string | undefined
   readonly unreachedCount: number
   /** In the order of the calls. */
-  readonly answers: Answers
+  readonly decisions: Decisions
 }
 
 /** Enough for every combination of six conditions that no stored step separates. */
@@ -29,13 +29,13 @@ const REPLAYS_MAX = 128
  * A replay fits without reaching the steps that a repair has detached, but they count here. Otherwise a repaired run
  * could take the other branch of a condition, and repeat an effect under another name.
  */
-export async function searchAnswers<T extends Trial>(
-  replay: (given: Answers) => Promise<T>,
+export async function searchDecisions<T extends Trial>(
+  replay: (given: Decisions) => Promise<T>,
 ): Promise<T> {
   let best = await replay(new Map())
   if (isComplete(best)) return best
-  const tried = new Set([keyOf(best.answers)])
-  const queue = listAlternatives(best.answers)
+  const tried = new Set([keyOf(best.decisions)])
+  const queue = listAlternatives(best.decisions)
   for (let given = queue.shift(); given && tried.size < REPLAYS_MAX; given = queue.shift()) {
     if (tried.has(keyOf(given))) continue
     tried.add(keyOf(given))
@@ -43,8 +43,8 @@ export async function searchAnswers<T extends Trial>(
     if (isComplete(trial)) return trial
     if (isBetter(trial, best)) {
       best = trial
-      queue.unshift(...listAlternatives(trial.answers))
-    } else queue.push(...listAlternatives(trial.answers))
+      queue.unshift(...listAlternatives(trial.decisions))
+    } else queue.push(...listAlternatives(trial.decisions))
   }
   return best
 }
@@ -58,14 +58,14 @@ function isBetter(one: Trial, other: Trial): boolean {
   return fits === (other.misfit === undefined) ? one.unreachedCount < other.unreachedCount : fits
 }
 
-/** Reverses each answer in turn. The latest is first, because it is the closest to where the replay has stopped. */
-function listAlternatives(answers: Answers): Answers[] {
-  return [...answers]
+/** Reverses each decision in turn. The latest is first, because it is the closest to where the replay has stopped. */
+function listAlternatives(decisions: Decisions): Decisions[] {
+  return [...decisions]
     .slice(-REPLAYS_MAX)
     .toReversed()
-    .map(([name, answer]) => new Map(answers).set(name, !answer))
+    .map(([name, decision]) => new Map(decisions).set(name, !decision))
 }
 
-function keyOf(answers: Answers): string {
-  return JSON.stringify([...answers])
+function keyOf(decisions: Decisions): string {
+  return JSON.stringify([...decisions])
 }
