@@ -42,7 +42,11 @@ export class RepairRefused extends Error {
   /** True if the run's parent must not be repaired without this run. */
   readonly stopsParent: boolean
 
-  constructor(problem: string, fix: string, { stopsParent = false } = {}) {
+  constructor(
+    problem: string,
+    fix: string,
+    { stopsParent = false }: { readonly stopsParent?: boolean } = {},
+  ) {
     super(problem)
     this.fix = fix
     this.stopsParent = stopsParent
