@@ -62,11 +62,14 @@ function record(tx: HandlerExecutor, { customer, number }: Order, what: string):
   ])
 }
 
+let sdkCalls = 0
+
 /** Tells the test while it is in progress, so that a fault can interrupt it. */
 async function callSdk({ number }: Order, what: string, key: string): Promise<void> {
   appendFileSync(process.env['SDK_LOG'] ?? '', `${number} ${what} ${key}\n`)
   process.send?.(what)
-  await sleep(100)
+  // A busy machine can be late with the fault that the first call triggers.
+  await sleep((sdkCalls += 1) === 1 ? 2_000 : 100)
 }
 
 /** Release 2 adds the step `insure`. */

@@ -126,6 +126,23 @@ suite('a repair', { concurrency: 8 }, () => {
     assert.deepEqual(vendor.effects, ['mail', 'rejected', 'rejected', 'debit', 'pay'])
   })
 
+  test('parks a run whose standing step was renamed while it had ended, until the operator names it', async () => {
+    const vendor = new Vendor(/ship/)
+    const run = await afterOutage('compensated', vendor, {
+      async main(w) {
+        await w.step('hold', vendor.apply('hold'), vendor.undo)
+        await w.step(vendor.down ? 'charge' : 'bill', vendor.apply('charge'))
+        await w.step('ship', vendor.pay('ship'), PIVOT)
+      },
+    })
+    await run.restart(BULK)
+    assert.match((await run.until('stuck')).error ?? '', /'bill' instead of 'charge'/)
+    assert.deepEqual(vendor.effects, ['charge', 'hold'])
+
+    await run.restart({ repeat: ['charge'] })
+    await run.until('completed')
+  })
+
   test('keeps a failure whose fallback stands, and reopens one whose fallback was declined', async () => {
     const vendor = new Vendor(/first|pay/)
     const run = await afterOutage('failed', vendor, {

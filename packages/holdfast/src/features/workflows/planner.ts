@@ -371,7 +371,9 @@ class Planner {
     if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) await this.#undo(unwanted)
     else if (!hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
     else
-      for (const request of await this.#startable(steps, unwanted !== undefined))
+      for (const request of this.#withoutDetours(
+        await this.#startable(steps, unwanted !== undefined),
+      ))
         await this.#start(request)
     return this.#parkForOperator()
   }
@@ -741,6 +743,25 @@ class Planner {
     if (state === 'committed') return [...others, ...wanted]
     const first = wanted.find(({ name }) => journal.get(name) !== undefined) ?? wanted[0]
     return first !== undefined && others.every(({ name }) => lost.includes(name)) ? [first] : others
+  }
+
+  /**
+   * Leaves out the new steps of a repaired run until the function has asked for the effects that stand (F6 in
+   * `repair.ts`). @throws HF_WORKFLOW_INVALID if no other step is left.
+   */
+  #withoutDetours(steps: readonly Request[]): readonly Request[] {
+    const journal = this.#journal
+    const expected = journal.entries.find(
+      ({ name, delivery }) =>
+        delivery.state === 'detached' && delivery.isExpected && !this.#replay.requests.has(name),
+    )
+    if (expected === undefined || steps.length === 0) return steps
+    const known = steps.filter(({ name }) => journal.get(name) !== undefined)
+    if (known.length > 0) return known
+    throw workflowValues.invalidValue(
+      `Since its repair, the function asks for '${steps[0]?.name}' instead of '${expected.name}', whose effect stands. ` +
+        `Guard a renamed step with \`w.since\`. If both may take effect, restart with \`--repeat ${expected.name}\``,
+    )
   }
 
   /** Plans the next attempt of a step, if one may start now. */

@@ -8,6 +8,7 @@
  *   F3. A failure that the function has handled stays in place if an effect that stands may have replaced it.
  *   F4. Work that its key does not protect runs again only if the operator names the run, the step or the risk.
  *   F5. Descendants follow the same rules. The operator has not looked at them, so they count as selected by a filter.
+ *   F6. A repaired run starts no new step in place of one whose effect stands, even if a release has renamed that one.
  */
 import { assert } from '../../base/errors/index.ts'
 import {
@@ -166,6 +167,7 @@ class RepairPlanner {
         ? selected
         : selected.filter((each) => each === assumed || this.#isRepeated(each))
     this.#rewind(reopened)
+    this.#expectStanding(reopened)
     for (const entry of this.#entries) {
       if (assumption !== undefined && entry === assumed) this.#assume(entry, assumption)
       else if (reopened.includes(entry)) this.#reopen(entry)
@@ -343,6 +345,21 @@ class RepairPlanner {
         'Let the run end, or cancel it. Then restart it.',
       )
     journal.rewind(first)
+  }
+
+  /** Marks the effects that stand on the function's way, unless they have only handled a failure (F6). */
+  #expectStanding(reopened: readonly Entry[]): void {
+    const failed = reopened.filter(({ step }) => step.state === 'failed')
+    for (const each of this.#standing) {
+      const current = this.#current(each)
+      if (current.delivery.state !== 'detached') continue
+      const isOnWay =
+        each.delivery.state === 'detached'
+          ? each.delivery.isExpected
+          : !failed.some((other) => follows(each, other))
+      const isExpected = (isOnWay && !this.#isRepeated(each)) || undefined
+      this.#repair.journal.set(current, { delivery: { ...current.delivery, isExpected } })
+    }
   }
 
   #isUndoing({ undo }: Entry): boolean {

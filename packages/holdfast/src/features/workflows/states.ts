@@ -142,8 +142,15 @@ export type Delivery =
   | { readonly state: 'pending' }
   /** A replay gives the function the outcomes in this `order`. */
   | { readonly state: 'delivered'; readonly order: number }
-  /** `Journal.rewind` has withdrawn the delivery, whose `order` this was. A replay need not reach the step. */
-  | { readonly state: 'detached'; readonly order?: number | undefined }
+  /**
+   * `Journal.rewind` has withdrawn the delivery, whose `order` this was. A replay need not reach the step. If it
+   * `isExpected`, its effect stands, and no step with a new name starts before the function has asked for it again.
+   */
+  | {
+      readonly state: 'detached'
+      readonly order?: number | undefined
+      readonly isExpected?: boolean | undefined
+    }
   /** The step has lost a race and the function has ended, so the outcome is never delivered. */
   | { readonly state: 'dropped' }
 

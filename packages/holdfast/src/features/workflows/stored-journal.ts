@@ -56,6 +56,7 @@ type StoredEntry = StepIdentity &
     order: number
     isDetached: boolean
     formerOrder: number
+    isExpected: boolean
     isDropped: boolean
   }>
 
@@ -248,9 +249,15 @@ function readUndo(stored: StoredEntry): Task | undefined {
   }
 }
 
-function readDelivery({ order, isDetached, formerOrder, isDropped }: StoredEntry): Delivery {
+function readDelivery({
+  order,
+  isDetached,
+  formerOrder,
+  isExpected,
+  isDropped,
+}: StoredEntry): Delivery {
   if (order !== undefined) return { state: 'delivered', order }
-  if (isDetached) return { state: 'detached', order: formerOrder }
+  if (isDetached) return { state: 'detached', order: formerOrder, isExpected }
   return { state: isDropped ? 'dropped' : 'pending' }
 }
 
@@ -283,6 +290,7 @@ function toStoredEntry(entry: Entry): StoredEntry {
     order: delivery.state === 'delivered' ? delivery.order : undefined,
     isDetached: delivery.state === 'detached' || undefined,
     formerOrder: delivery.state === 'detached' ? delivery.order : undefined,
+    isExpected: delivery.state === 'detached' ? delivery.isExpected : undefined,
     isDropped: delivery.state === 'dropped' || undefined,
   }
 }
