@@ -120,3 +120,33 @@ test('a cancellation by filter also reaches the parked runs that are being offer
     await client.end()
   }
 })
+
+test('one command repairs the failed children of completed batches, and pays none twice if it is repeated', async () => {
+  const vendor = new Vendor(/[12]$/)
+  const payout = workflow({
+    ...quick,
+    name: 'payout',
+    run: async (w, id) =>
+      id.endsWith('3') ? w.abort('fraud') : w.step('pay', vendor.pay(id), { pivot: true }),
+    onCompensated() {},
+  })
+  const batch = workflow({
+    ...quick,
+    name: 'batch',
+    run: (w, id) =>
+      Promise.allSettled([0, 1, 2, 3].map((n) => w.child(`pay:${n}`, payout, `${id}${n}`))),
+  })
+  await using app = await startRepairs([payout, batch])
+  for (const id of ['a', 'b']) await app.worker.workflows.start(batch, id)
+  for (const id of ['a', 'b']) await app.until(batch, id, 'completed')
+  vendor.down = undefined
+
+  for (let round = 0; round < 2; round += 1) {
+    const out = await app.cli(
+      'workflows restart batch --all --status=completed --repeat=pay --allow=cleanup --allow=used-result --yes',
+    )
+    assert.match(out, /a3, which was aborted/)
+    for (const id of ['a', 'b']) await app.until(batch, id, 'completed')
+    assert.deepEqual(vendor.effects.toSorted(), ['a0', 'a1', 'a2', 'b0', 'b1', 'b2'])
+  }
+})

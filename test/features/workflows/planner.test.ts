@@ -370,7 +370,7 @@ test("a wait does not take an event that only another wait's `match` selects", a
   assert.ok(run.isFinished)
 })
 
-test('a race has the same winner in a replay, and its loser still finishes', async () => {
+test('a race has the same winner in a replay, and its loser is compensated', async () => {
   const run = await begin(async (w) => {
     const winner = await Promise.race(['a', 'b'].map((name) => reserve(w, name).then(() => name)))
     await w.sleep(`after ${winner}`, '1h')
@@ -380,7 +380,7 @@ test('a race has the same winner in a replay, and its loser still finishes', asy
   await run.completeWith('ok')
   await run.claim(HOUR_MS)
 
-  assert.equal(run.result, 'b')
+  assert.deepEqual([await run.succeed(), run.result], [['undo a'], 'b'])
 })
 
 test('a step that has lost a race is not retried after the function has returned', async () => {

@@ -94,6 +94,105 @@ test('a wait in the background takes its event, although another step has lost a
   assert.equal(run.result, true)
 })
 
+test('L1: the loser of a race is compensated even if it succeeds before the function ends', async () => {
+  const run = await begin((w) =>
+    Promise.any([reserve(w, 'a'), reserve(w, 'b')]).then(() => send(w, 'capture')),
+  )
+
+  assert.deepEqual(await run.succeed(), ['a', 'b', 'capture', 'undo b'])
+})
+
+test('L3: a failed Promise.all lets a helper that has debited go on to pay', async () => {
+  const run = await begin(async (w) => {
+    const payOut = async (id: string): Promise<void> => {
+      await Promise.all([reserve(w, `debit:${id}`), send(w, `check:${id}`)])
+      await pay(w, `pay:${id}`)
+      await send(w, `record:${id}`)
+    }
+    await Promise.all([payOut('a'), send(w, 'other')]).catch(nothing)
+  })
+  await run.end('ok', 'ok', 'refused')
+
+  assert.deepEqual([await run.succeed(), run.isFinished], [['pay:a', 'record:a'], true])
+})
+
+test('L4: no fallback pays after a helper that has paid has lost a race', async () => {
+  const run = await begin(async (w) => {
+    await Promise.race([pay(w, 'one').then(() => send(w, 'receipt')), w.sleep('limit', '1h')])
+    await send(w, 'notify')
+    await pay(w, 'two')
+  })
+  await run.claim(HOUR_MS)
+
+  assert.deepEqual(await run.succeed(), ['one', 'receipt', 'notify'])
+  assert.match(run.parkedReason, /'one' has lost a race, but has passed a pivot/)
+})
+
+test('an event can end a loop of payments that it races with', async () => {
+  const run = await begin(async (w) => {
+    const bill = async (n: number): Promise<void> => {
+      await pay(w, `pay:${n}`)
+      await w.sleep(`month:${n}`, '1h')
+      await bill(n + 1)
+    }
+    await Promise.race([bill(0), review(w, 'stop')])
+  })
+  await run.succeed()
+  run.receive('approved', 'ann')
+
+  assert.deepEqual([await run.claim(), run.isFinished], [[], true])
+})
+
+test('an event that arrives before the end of a step wins their race', async () => {
+  const run = await begin((w) =>
+    Promise.race([send(w, 'check'), review(w, 'hold').then(() => 'held')]),
+  )
+  run.receive('approved', 'ann')
+  await run.end('ok')
+
+  assert.equal(run.result, 'held')
+})
+
+test('a helper that catches every error takes its event once it is awaited again', async () => {
+  const run = await begin(async (w) => {
+    const [approval, later] = [inHelper(review(w, 'review')).catch(nothing), w.sleep('later', '9h')]
+    await Promise.race([approval, w.sleep('remind', '1h')])
+    await approval
+    await later
+  })
+  await run.claim(HOUR_MS)
+  run.receive('approved', 'ann')
+  await run.claim()
+
+  assert.deepEqual(run.events, [])
+})
+
+test('an experiment ends although a loop catches its rejection', async () => {
+  const run = await begin(async (w) => {
+    const stop = inHelper(review(w, 'stop'))
+    await Promise.race([inHelper(w.sleep('lost', '9h')), Promise.resolve()])
+    for (let n = 0; ; n += 1)
+      if (await Promise.race([stop, w.sleep(`rest:${n}`, '1h')]).catch(nothing)) return
+  })
+  run.receive('approved', 'ann')
+  await run.claim()
+
+  assert.ok(run.isFinished)
+})
+
+test('parallel steps without losers need one spare replay', async () => {
+  let executions = 0
+  const run = await begin((w) => {
+    executions += 1
+    return Promise.all(
+      ['a', 'b', 'c', 'd'].map((id) => reserve(w, id).then(() => pay(w, `pay:${id}`))),
+    )
+  })
+  await run.succeed()
+
+  assert.deepEqual([run.isFinished, executions], [true, 2])
+})
+
 test('a pivot does not wait for the retries of a step that has lost', async () => {
   const run = await begin((w) =>
     Promise.any([send(w, 'a'), send(w, 'b')]).then(() => pay(w, 'pay')),
@@ -123,6 +222,7 @@ test('steps can be awaited later, and both may fail inside one `try`', async () 
 test('a failure in `for await` counts as handled', async () => {
   const run = await begin(async (w) => {
     try {
+      // oxlint-disable-next-line typescript/await-thenable -- This is the pattern under test.
       for await (const _ of [send(w, 'a'), send(w, 'b')]) nothing()
     } catch {}
   })

@@ -192,6 +192,7 @@ suite('a repair', { concurrency: 8 }, () => {
     await run.retry({ repeat: ['pay'] })
     assert.match((await run.until('stuck')).error ?? '', /'mail'/)
     vendor.down = undefined
+    await assert.rejects(run.restart({ repeat: ['pay'] }), /has completed the pivot/)
     await run.restart({ ...BULK, repeat: ['pay'] })
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['pay', 'mail'])

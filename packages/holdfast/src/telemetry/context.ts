@@ -35,6 +35,8 @@ export interface WorkflowScope {
   readonly step: string | undefined
   /** The step that the function has asked for last. */
   lastStep?: string
+  /** The step whose outcome the function has received last. */
+  lastOutcome?: string
   /** Receives a rejection that the function has not handled, and returns true if it is a new mistake. */
   readonly onUnhandled?: (error: unknown) => boolean
   mistake?: string

@@ -53,7 +53,8 @@ const PAGE_RUNS = 10_000
 const HELD_DELAYS_MS = [100, 400, 1_500, 3_000]
 
 const CANCEL_OUTCOMES: Readonly<Record<OperationResults['workflows.cancel'], string>> = {
-  canceled: 'canceled, together with any children',
+  canceled:
+    'canceled, together with any children. A worker whose code fits the run will compensate it.',
   pending:
     'a pivot is in progress. The run and its children are compensated only if the pivot fails.',
   'too-late':

@@ -90,12 +90,12 @@ function addRepair(command: Command): Command {
   return command
     .option(
       '--repeat <step>',
-      'run this step again although it may have taken effect; of its children, only those that have not completed',
+      'run this step again although it may have taken effect; of its children, only those that have not completed. A name also selects the unsuccessful steps name:1, name:2 and so on',
       collect,
     )
     .option(
       '--allow <risk>',
-      'accept a risk that a refusal has named: aborted, canceled, interrupted, cleanup or used-result',
+      'accept a risk that a refusal has named: aborted, canceled, interrupted, cleanup, used-result or paid',
       collect,
     )
     .addOption(
@@ -112,6 +112,6 @@ function addRepair(command: Command): Command {
     )
 }
 
-function collect(value: string, earlier: readonly string[] = []): string[] {
-  return [...earlier, value]
+function collect(value: string, earlier: readonly string[] | undefined): string[] {
+  return [...(earlier ?? []), value]
 }

@@ -264,12 +264,14 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
 interface SelectedRun extends StoredRow {
   readonly isMatch: boolean | null
   readonly isStuck: boolean
+  readonly eventTypes: readonly string[]
 }
 
 /** Selects a `SelectedRun`. $1 and $2 are those of `HAS_NAME`, and $3 and $4 the status and the error of a filter. */
 const SELECT_RUN = `
   select ${ROW_COLUMNS},
     ${matchesSql('$3', '$4')} as "isMatch",
+    array(select distinct type from hf.workflow_event where run = job.id) as "eventTypes",
     ${STUCK_REASON_SQL} is not null as "isStuck"
   from hf.job as job
   where ${HAS_NAME}
@@ -415,9 +417,10 @@ export function retryRun(
           'Run `holdfast workflows show` to see what it waits for. Retry an unfinished child by its own ID.',
         )
       if (!isDryRun) await saveRepairs(query, repairs, row.nowMs)
-      const notes = isIdle
-        ? [...report.notes, 'It becomes stuck again unless the cause has been removed.']
-        : report.notes
+      const notes = [...report.notes]
+      if (isIdle) notes.push('It becomes stuck again unless the cause has been removed.')
+      if (row.eventTypes.length > 0)
+        notes.push(`It holds events that no wait has taken: ${row.eventTypes.join(', ')}.`)
       return [{ ...report, notes }, isDryRun ? undefined : describeAction(run, report)]
     },
   })

@@ -7,10 +7,9 @@
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Executor } from '../../db/index.ts'
-import type { WorkflowWriter } from '../../model/index.ts'
 
 /** What `workflows.send` returns. */
-export type SendResult = Awaited<ReturnType<WorkflowWriter['send']>>
+export type SendResult = 'sent' | 'not-started' | 'too-late'
 
 /** An idempotency key, and a hash of the type and the payload that were sent with it. */
 export interface EventKey {

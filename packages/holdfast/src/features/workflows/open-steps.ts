@@ -7,28 +7,42 @@
  * settled, and nothing else reacts. Without that evidence, a step goes on as it would in JavaScript.
  *
  * To observe the combinators, it wraps them while an experiment runs. The wrappers change neither results nor the order
- * of microtasks. A function that awaits one step at a time never needs an experiment. See ADR 0114.
+ * of microtasks. A function that awaits one step at a time never needs an experiment.
+ * `losers.ts` decides what follows from the findings (ADR 0114).
  */
 import { drainMicrotasks, watchPromises } from '../../base/world/index.ts'
 import { currentContext, type WorkflowScope } from '../../telemetry/index.ts'
 import type { Journal } from './journal.ts'
-import { PRETENDED_FAILURE, Replay, type ReplaySource } from './replay.ts'
+import {
+  PRETENDED_FAILURE,
+  PRETENDED_ROUNDS_MAX,
+  Replay,
+  type ReplaySource,
+  StepPromise,
+} from './replay.ts'
 
-/** How many fallbacks an experiment follows, if the function catches each rejection and asks for another step. */
-const FALLBACKS_MAX = 100
+/** How a step has lost. */
+export interface Loss {
+  /** True for `Promise.race` and `Promise.any`, and false for a `Promise.all` that has failed. */
+  readonly isRace: boolean
+  /** The earlier steps of the helper that has asked for it. */
+  readonly earlier: readonly string[]
+}
 
 /** The experiment for one step. */
 interface Probe {
-  isLost: boolean
-  /** For each settled combinator that the rejection has reached, what had settled it. */
-  readonly arrivals: Pick<Probe, 'isLost'>[]
+  /** For each settled combinator that the rejection has reached, the one that the step has lost, if any. */
+  readonly arrivals: (Combinator | undefined)[]
+  lostAt?: Combinator | undefined
+  /** The combinators that the function has called since the rejection. */
+  calls: number
 }
 
-/** The inputs of a combinator that has settled without an experiment have lost. */
-const BY_FUNCTION = { isLost: true } as const
-
 interface Combinator {
-  settledBy?: Pick<Probe, 'isLost'>
+  readonly isRace: boolean
+  /** The outcomes after which it was called and has settled. What has led to them belongs to no loser. */
+  readonly causes: (string | undefined)[]
+  settledBy?: Probe | 'function'
 }
 
 /** What one execution of a function has done with promises. */
@@ -38,11 +52,18 @@ class Observation {
   readonly inputs = new Map<unknown, Combinator>()
   /** Each promise that the function has created, with the promises that were derived from it. */
   readonly promises = new Map<Promise<unknown>, Set<Promise<unknown>>>()
+  /** For the outcome that has completed a combinator, the other outcomes that the combinator has waited for. */
+  readonly joins = new Map<string | undefined, readonly (string | undefined)[]>()
+  readonly #scope: WorkflowScope
+
+  constructor(scope: WorkflowScope) {
+    this.#scope = scope
+  }
 
   /** Calls a combinator. In an experiment it rejects as soon as any input settles, so that the rejection travels on. */
   combine(real: Function, inputs: readonly unknown[]): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers()
-    const combinator: Combinator = {}
+    if (this.probe !== undefined && (this.probe.calls += 1) > PRETENDED_ROUNDS_MAX) return promise
     // A combinator creates its result with the constructor on which it is called.
     function Result(executor: (...settlers: unknown[]) => void): Promise<unknown> {
       executor(resolve, reject)
@@ -50,18 +71,47 @@ class Observation {
     }
     Result.resolve = (value: unknown) => Promise.resolve(value)
     Reflect.apply(real, Result, [inputs])
-    whenSettled(promise, () => (combinator.settledBy ??= this.probe ?? BY_FUNCTION))
-    for (const input of inputs) {
+    const combinator: Combinator = {
+      isRace: !real.name.startsWith('all'),
+      causes: [this.#scope.lastOutcome],
+    }
+    const joined: (string | undefined)[] = []
+    let areAwaitedAgain: readonly (() => boolean)[] = []
+    whenSettled(promise, () => {
+      const { lastOutcome } = this.#scope
+      combinator.settledBy = this.probe ?? 'function'
+      if (this.probe !== undefined) return
+      combinator.causes.push(lastOutcome)
+      this.joins.set(lastOutcome, joined.concat(this.joins.get(lastOutcome) ?? []))
+      areAwaitedAgain = inputs.map((input) => this.#watchUses(input))
+    })
+    for (const [index, input] of inputs.entries()) {
       this.inputs.set(input, combinator)
       whenSettled(input, () => {
+        const { settledBy } = combinator
         const isLatest = this.inputs.get(input) === combinator && this.inputs.delete(input)
-        if (this.probe === undefined) return
-        if (combinator.settledBy === undefined) reject(PRETENDED_FAILURE)
-        else if (isLatest && combinator.settledBy !== this.probe)
-          this.probe.arrivals.push(combinator.settledBy)
+        if (this.probe === undefined) joined.push(this.#scope.lastOutcome)
+        else if (settledBy === undefined) reject(PRETENDED_FAILURE)
+        else if (!isLatest || settledBy === this.probe) return
+        else if (settledBy !== 'function') this.probe.arrivals.push(settledBy.lostAt)
+        else if (areAwaitedAgain[index]?.() !== true) this.probe.arrivals.push(combinator)
       })
     }
     return promise
+  }
+
+  /**
+   * Returns a function that says whether a promise has been awaited since now. Call it once the promise has
+   * settled.
+   */
+  #watchUses(input: unknown): () => boolean {
+    if (input instanceof StepPromise) {
+      const { uses } = input
+      return () => input.uses > uses
+    }
+    const derived = (input instanceof Promise && this.promises.get(input)) || []
+    const known = new Set(derived)
+    return () => [...derived].some((each) => !known.has(each))
   }
 }
 
@@ -72,7 +122,7 @@ function whenSettled(value: unknown, react: () => unknown): void {
 const observations = new WeakMap<WorkflowScope, Observation>()
 
 function observationOf(scope: WorkflowScope): Observation {
-  const observation = observations.get(scope) ?? new Observation()
+  const observation = observations.get(scope) ?? new Observation(scope)
   observations.set(scope, observation)
   return observation
 }
@@ -132,44 +182,87 @@ const observingPromises = sharing(() => {
   })
 })
 
+/** For a running function, a spare replay that follows it, and the number of outcomes that this one has received. */
+const followers = new WeakMap<Replay, { readonly replay: Replay; readonly received: number }>()
+
+/**
+ * Returns the inputs without which combinators have settled. The spare replay is kept, so that a function with many
+ * parallel steps and no losers is replayed only once.
+ */
+async function findLostInputs(
+  source: ReplaySource,
+  journal: Journal,
+  running: Replay,
+): Promise<readonly unknown[]> {
+  const { delivered } = journal
+  const follower = followers.get(running)
+  const replay = follower?.replay ?? (await Replay.of({ ...source, progress: undefined }, journal))
+  for (const entry of delivered.slice(follower?.received ?? Infinity)) await replay.deliver(entry)
+  followers.set(running, { replay, received: delivered.length })
+  return [...observationOf(replay.scope).inputs]
+    .filter(([, { settledBy }]) => settledBy)
+    .map(([input]) => input)
+}
+
 /** Returns those of the named open steps that have lost, and that the function has not awaited again since. */
 export async function findLostSteps(
   source: ReplaySource,
   journal: Journal,
+  running: Replay,
   names: readonly string[],
-): Promise<readonly string[]> {
-  if (names.length === 0) return []
-  return observingCombinators(async () => {
-    const { inputs } = observationOf((await Replay.of(source, journal)).scope)
-    if (![...inputs.values()].some(({ settledBy }) => settledBy !== undefined)) return []
-    return observingPromises(async () => {
+): Promise<ReadonlyMap<string, Loss>> {
+  const lost = new Map<string, Loss>()
+  if (names.length === 0) return lost
+  await observingCombinators(async () => {
+    const inputs = await findLostInputs(source, journal, running)
+    if (inputs.every((each) => each instanceof StepPromise && !names.includes(each.name))) return
+    await observingPromises(async () => {
       const replay = await Replay.of(source, journal)
-      const lost: string[] = []
-      for (const name of names) if (await hasLost(replay, name)) lost.push(name)
+      for (const name of names) {
+        const combinator = await findLostCombinator(replay, name)
+        if (combinator === undefined) continue
+        const shared = ancestryOf(replay, combinator.causes)
+        const earlier = [...ancestryOf(replay, [replay.causes.get(name)])].filter(
+          (each) => !shared.has(each),
+        )
+        lost.set(name, { isRace: combinator.isRace, earlier })
+      }
       // The process must not see the rejections of an experiment.
       for (const promise of observationOf(replay.scope).promises.keys()) promise.catch(() => {})
-      return lost
     })
   })
+  return lost
 }
 
-async function hasLost(replay: Replay, name: string): Promise<boolean> {
+async function findLostCombinator(replay: Replay, name: string): Promise<Combinator | undefined> {
   const { ending, problem } = replay
-  const probe: Probe = { isLost: false, arrivals: [] }
+  const probe: Probe = { arrivals: [], calls: 0 }
   observationOf(replay.scope).probe = probe
   let steps: readonly string[] = [name]
   for (
     let round = 0;
-    round < FALLBACKS_MAX && steps.length > 0 && probe.arrivals.length === 0;
+    round < PRETENDED_ROUNDS_MAX && steps.length > 0 && probe.arrivals.length === 0;
     round += 1
   )
     steps = await replay.pretend(steps, PRETENDED_FAILURE)
   const hasReacted =
     ending === undefined &&
     (steps.length > 0 || replay.ending !== undefined || replay.problem !== problem)
-  probe.isLost =
-    !hasReacted && probe.arrivals.length > 0 && probe.arrivals.every(({ isLost }) => isLost)
-  return probe.isLost
+  if (!hasReacted && !probe.arrivals.includes(undefined)) probe.lostAt = probe.arrivals.at(-1)
+  return probe.lostAt
+}
+
+/** Returns the named steps, and all steps whose outcomes have led to them. */
+function ancestryOf(
+  { causes, scope }: Replay,
+  names: readonly (string | undefined)[],
+): ReadonlySet<string> {
+  const { joins } = observationOf(scope)
+  const found = new Set(names.filter((each) => each !== undefined))
+  for (const name of found)
+    for (const each of [causes.get(name), ...(joins.get(name) ?? [])])
+      if (each !== undefined) found.add(each)
+  return found
 }
 
 /** Returns those of the named open sleeps after which the function would ask for another step. */

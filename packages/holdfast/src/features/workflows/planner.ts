@@ -18,8 +18,7 @@
  *   P7. The timeout never undoes a run that has no step left. Timers and events from before the timeout count
  *       even if the worker is late, and calls in flight get to finish.
  *   P8. Neither a timeout nor a later event overtakes an event that cannot be read or matched (`pending-events.ts`).
- *   P9. When the function has ended, the run finishes its open steps, except that it stops and compensates those that
- *       have lost (`open-steps.ts`). Until then, a wait that has lost takes no event, and such a pivot does not start.
+ *   P9. When the function has ended, the run finishes its open steps, except those that have lost (`losers.ts`).
  *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
  */
 import { isDeepStrictEqual } from 'node:util'
@@ -32,12 +31,18 @@ import { toStoredText } from '../../execution/background/index.ts'
 import type { EdgeOperation } from '../../model/index.ts'
 import type { SerializedWork } from '../../model/serialization/index.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
-import { findLostSteps, findSleepsBeforeSteps, findUnhandledSteps } from './open-steps.ts'
+import { Losers, paidLoserError } from './losers.ts'
 import { type Action, halt, stateAfter, withAttempts } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
 import type { PendingEvent } from './pending-events.ts'
 import { Replay, type ReplaySource } from './replay.ts'
-import type { CallRequest, FunctionRequest, Request, TimerRequest } from './requests.ts'
+import {
+  type CallRequest,
+  type FunctionRequest,
+  isTimer,
+  type Request,
+  type TimerRequest,
+} from './requests.ts'
 import {
   type Attempts,
   type Entry,
@@ -124,7 +129,7 @@ export interface Plan {
   /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
   readonly actions: readonly Action[]
   /**
-   * True if the plan lets a wait or the run time out, or starts a pivot beside a wait. It must then not be saved
+   * True if the plan lets the run time out, or lets anything overtake an open wait. It must then not be saved
    * if an event has arrived meanwhile.
    */
   readonly dependsOnEvents: boolean
@@ -160,10 +165,6 @@ export async function plan(
 /** True if an action runs in a transaction, which also saves the journal. */
 export function isTransactional({ request }: Pick<Action, 'request'>): boolean {
   return request.kind !== 'step' && request.kind !== 'call'
-}
-
-function isTimer(request: Request): request is TimerRequest {
-  return request.kind === 'sleep' || request.kind === 'wait'
 }
 
 /** Returns what two executions of a deterministic function must agree on: the open steps, and how it has ended. */
@@ -212,8 +213,8 @@ class Planner {
   #isOverdue = false
   /** Why the run fails, or would fail if it had no descendants. Nothing goes forward once it is set. */
   #failure: StoredFailure | undefined
-  /** The sleeps that a function which has ended still needs, because steps follow them. */
-  #neededSleeps: readonly string[] = []
+  /** The open steps that a function which has ended still needs. */
+  #needed: ReadonlySet<string> = new Set()
   /**
    * True if a replay has differed from the function's first execution. The run then waits for an operator. A
    * worker that tried it again would have only the replay, and would continue without noticing the mistake.
@@ -290,7 +291,7 @@ class Planner {
     const { open, ending } = this.#replay
     if (ending === undefined) return open
     return open.filter((request) => {
-      if (isTimer(request)) return this.#neededSleeps.includes(request.name)
+      if (isTimer(request)) return this.#needed.has(request.name)
       const entry = this.#journal.get(request.name)
       return entry?.delivery.state !== 'dropped' || needsOutcome(entry)
     })
@@ -447,67 +448,92 @@ class Planner {
     if (stepKeysOf(this.#journal).length === 0) this.#journal.fail(failure)
   }
 
-  /** Returns those of the named steps that have lost, while the function waits for another one (P9). */
-  async #findLost(names: readonly string[]): Promise<readonly string[]> {
-    const { open, ending } = this.#replay
-    if (ending !== undefined || open.length === 1) return []
-    const lost = await findLostSteps(this.#circumstances.source, this.#journal, names)
-    return lost.length < open.length ? lost : []
+  get #losers(): Losers {
+    return new Losers(this.#circumstances.source, this.#journal, this.#replay)
   }
 
-  /** Drops the open steps of a function that has ended if they have lost, and finds the sleeps that it needs (P9). */
-  async #dropLostSteps(): Promise<void> {
+  /**
+   * Drops the losers of a function that has ended (P9). Until its compensation begins, a dropped step is taken back if
+   * it turns out to have paid, or if the function of another release goes on for longer.
+   */
+  async #dropLosers(): Promise<void> {
     const journal = this.#journal
-    const { source } = this.#circumstances
-    const { open, failedSteps } = this.#replay
-    const steps = open.filter(
-      (each) => !isTimer(each) && journal.get(each.name)?.delivery.state !== 'dropped',
-    )
-    const sleeps = await findSleepsBeforeSteps(
-      source,
-      journal,
-      namesOf(open.filter(({ kind }) => kind === 'sleep')),
-    )
-    const lost = await findLostSteps(source, journal, [...namesOf(steps), ...sleeps])
-    this.#neededSleeps = sleeps.filter((name) => !lost.includes(name))
-    // An error can make a function skip an `await`. Otherwise the helper may be meant to end with the run, or not.
-    if (this.#neededSleeps.length > 0 && failedSteps.length === 0)
-      throw workflowValues.invalidValue(
-        `The function has ended, but a helper that it has not awaited sleeps in step '${this.#neededSleeps[0]}'. ` +
-          'Await the helper. If it should stop when the other work is done, pass both to `Promise.race`',
+    const { open, ending } = this.#replay
+    if (ending !== undefined && open.length > 0) this.#needed = await this.#losers.findNeeded()
+    for (const request of open.filter((each) => !isTimer(each))) {
+      const entry = journal.get(request.name)
+      const isLost = ending !== undefined && !this.#needed.has(request.name)
+      if (
+        isLost === (entry?.delivery.state === 'dropped') ||
+        (!isLost && entry?.undo !== undefined)
       )
-    for (const request of steps.filter(({ name }) => lost.includes(name)))
-      journal.set(journal.get(request.name) ?? this.#create(request), {
-        delivery: { state: 'dropped' },
+        continue
+      journal.set(entry ?? this.#create(request), {
+        delivery: { state: isLost ? 'dropped' : 'pending' },
       })
+    }
   }
 
-  /** Lets a release whose function goes on for longer have the dropped steps that have not been compensated. */
-  #resumeDroppedSteps(): void {
-    for (const entry of this.#journal.entries)
-      if (entry.delivery.state === 'dropped' && entry.undo === undefined)
-        this.#journal.set(entry, { delivery: { state: 'pending' } })
+  /** Returns the step whose outcome the function receives next. It ends a sleep or a wait if that comes first. */
+  async #findNextOutcome(): Promise<Entry | undefined> {
+    const journal = this.#journal
+    const { open } = this.#replay
+    for (const request of open) if (request.kind === 'wait') await this.#matchKeptEvent(request)
+    const entries = open.flatMap(({ name }) => journal.get(name) ?? [])
+    // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
+    const isHeld = journal.entries.some(isUnknownPivot)
+    const ended = await this.#losers.findDeliverable(
+      entries
+        .filter(
+          ({ step, delivery }) =>
+            delivery.state !== 'dropped' && (isHeld ? step.state === 'succeeded' : hasEnded(step)),
+        )
+        .toSorted(byArrival),
+    )
+    const timers = this.#open
+      .filter(isTimer)
+      .filter(({ name }) => !hasEnded(journal.get(name)?.step))
+    for (const request of timers) this.#beginTimer(request)
+    // A child may have ended in time, although this worker is late (P7).
+    if (timers.length === 0 || isHeld || entries.some((each) => this.#hasNewsOfChildren(each)))
+      return ended
+    if (ended === undefined) return this.#endFirstTimer(timers)
+    if (ended.isPivot || ended.children !== undefined || ended.delivery.state === 'detached')
+      return ended
+    // An event that has arrived before the end of an ordinary step precedes it.
+    const waits = timers.filter(({ kind }) => kind === 'wait')
+    this.#dependsOnEvents ||= waits.length > 0 && !this.#circumstances.isInTransaction
+    return (await this.#endFirstTimer(waits, endOf(ended))) ?? ended
+  }
+
+  /** Makes a wait begin again if a repair has kept its event, but `match` now asks for another one. */
+  async #matchKeptEvent(request: TimerRequest): Promise<void> {
+    const entry = this.#journal.get(request.name)
+    const output = entry?.delivery.state === 'detached' && savedOutputOf(entry)
+    if (!output || request.match === undefined) return
+    const event: PendingEvent = { ...JSON.parse(output), number: 0, receivedAtMs: 0 }
+    if (!(await this.#replay.events.find(request, [event], Infinity)))
+      this.#journal.set(this.#create(request))
+  }
+
+  /** True if a step has to look at its children, because one may have ended. */
+  #hasNewsOfChildren(entry: Entry): boolean {
+    const { inbox, quietSteps } = this.#circumstances
+    const task = taskOf(entry)
+    return (
+      task.state === 'waiting' &&
+      task.seenWakes !== inbox.wakes &&
+      !quietSteps?.has(entry.children?.key ?? '')
+    )
   }
 
   /** Gives the function one more outcome. Returns false if there is none. */
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
-    const { ending, open } = this.#replay
+    const { ending } = this.#replay
     if (ending?.kind === 'failed' || ending?.kind === 'aborted') return false
-    if (ending === undefined) this.#resumeDroppedSteps()
-    else if (open.length > 0) await this.#dropLostSteps()
-    // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
-    const isHeld = journal.entries.some(isUnknownPivot)
-    const [ended] = open
-      .flatMap(({ name }) => journal.get(name) ?? [])
-      .filter(
-        ({ step, delivery }) =>
-          delivery.state !== 'dropped' && (isHeld ? step.state === 'succeeded' : hasEnded(step)),
-      )
-      .toSorted(byArrival)
-    const timers = ended === undefined ? this.#open.filter(isTimer) : []
-    for (const request of timers) this.#beginTimer(request)
-    const found = timers.length > 0 && !isHeld ? await this.#endFirstTimer(timers) : ended
+    await this.#dropLosers()
+    const found = await this.#findNextOutcome()
     if (found === undefined) return false
     const entry = journal.deliver(found)
     await this.#replay.deliver(entry)
@@ -585,8 +611,11 @@ class Planner {
     )
   }
 
-  /** Ends the sleep or the wait whose time or event came first. */
-  async #endFirstTimer(timers: readonly TimerRequest[]): Promise<Entry | undefined> {
+  /** Ends the sleep or the wait whose time or event came first. With `untilMs`, only events up to then count. */
+  async #endFirstTimer(
+    timers: readonly TimerRequest[],
+    untilMs = Infinity,
+  ): Promise<Entry | undefined> {
     const journal = this.#journal
     const endings: { name: string; entry: Entry; atMs: number; event: PendingEvent | undefined }[] =
       []
@@ -597,13 +626,16 @@ class Planner {
       const entry = journal.get(name)
       assert(entry?.step.state === 'sleeping', 'an open timer has begun')
       const { dueAtMs } = entry.step
-      const event = await this.#findEvent(request, dueAtMs)
+      const event = await this.#findEvent(request, Math.min(dueAtMs, untilMs))
+      if (event === undefined && untilMs < Infinity) continue
       if (event === undefined ? !this.#isDue(dueAtMs) : !this.#replay.isAwaited(name)) continue
       if (event === undefined && hasWait && this.#circumstances.isInTransaction)
         this.#hasDueWork = true
       else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
     }
-    const lost = await this.#findLost(namesOf(endings.filter(({ event }) => event !== undefined)))
+    const lost = namesOf(
+      await this.#losers.among(endings.filter(({ event }) => event !== undefined)),
+    )
     const [first] = endings
       .filter(({ name }) => !lost.includes(name))
       .toSorted((one, other) => one.atMs - other.atMs)
@@ -651,7 +683,7 @@ class Planner {
   /** Finishes the run, or begins its next cycle, after the function and its steps have ended. */
   async #end(): Promise<Next> {
     const { ending } = this.#replay
-    await this.#assertAwaited()
+    await this.#losers.assertAwaited()
     if (ending?.kind === 'returned')
       return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
@@ -664,37 +696,6 @@ class Planner {
     // now.
     const startMs = Math.min(this.#cycleStartMs, this.#circumstances.now.earliestMs)
     return { kind: 'again', input, wakeAtMs: startMs + CYCLE_MS_MIN }
-  }
-
-  /**
-   * Throws if the function has ended without awaiting a sleep, a step that has failed, or a pivot that has succeeded.
-   * A function that has caught an error is excused, because that error may have made it skip the `await`.
-   */
-  async #assertAwaited(): Promise<void> {
-    const replay = this.#replay
-    const unhandled = replay.hasConcurrentFailure
-      ? await findUnhandledSteps(this.#circumstances.source, this.#journal)
-      : []
-    if (replay.failedSteps.some((name) => !unhandled.includes(name))) return
-    const [failed] = unhandled
-    if (failed !== undefined)
-      throw workflowValues.invalidValue(
-        `Step '${failed}' has failed, but it is not awaited. Await it, or add \`.catch\` if it may fail`,
-      )
-    for (const { name, delivery, isPivot, step, children } of this.#journal.entries)
-      if (
-        delivery.state === 'dropped' &&
-        (isPivot ? step.state === 'succeeded' : children?.pivot === 'passed')
-      )
-        throw workflowValues.invalidValue(
-          `Step '${name}' has lost a race, but has passed a pivot of which the function does not know. ` +
-            'Check what the run has done instead, and await the step. To limit a child, give its workflow a `timeout`',
-        )
-    for (const { name, kind } of replay.requests.values())
-      if (kind === 'sleep' && !replay.isAwaited(name))
-        throw workflowValues.invalidValue(
-          `Step '${name}' is not awaited, so the function has not slept. Await it`,
-        )
   }
 
   /** Throws if `again` would end a cycle whose steps the parent may still want to undo. */
@@ -738,11 +739,41 @@ class Planner {
     const others = steps.filter((each) => !pivots.includes(each))
     if (pivots.length === 0 || (state === 'reversible' && journal.entries.some(isInFlight)))
       return others
-    const lost = await this.#findLost(namesOf(state === 'committed' ? pivots : steps))
+    const losers = await this.#losers.among(this.#replay.open)
+    const lost = namesOf(losers)
     const wanted = pivots.filter(({ name }) => !lost.includes(name))
+    if (wanted.length === 0) return others
+    const rivals = losers.filter(({ isRace }) => isRace)
+    for (const { paid } of rivals) if (paid !== undefined) throw paidLoserError(paid)
+    const mayPay = others.filter(
+      (each) =>
+        namesOf(rivals).includes(each.name) &&
+        (each.isPivot || ('workflow' in each && each.workflow !== undefined)) &&
+        !hasEnded(journal.get(each.name)?.step),
+    )
+    for (const request of mayPay) this.#cancelRival(request)
+    if (mayPay.length > 0) return others
     if (state === 'committed') return [...others, ...wanted]
     const first = wanted.find(({ name }) => journal.get(name) !== undefined) ?? wanted[0]
     return first !== undefined && others.every(({ name }) => lost.includes(name)) ? [first] : others
+  }
+
+  /**
+   * Fails a step whose child workflows have lost a race, so that they are stopped before another pivot starts (L4 in
+   * `losers.ts`). If their own pivot is in progress, the other one waits for its outcome instead.
+   */
+  #cancelRival(request: Request): void {
+    const { name, isPivot } = request
+    const entry = this.#journal.get(name) ?? this.#create(request)
+    if (isPivot || entry.children?.pivot !== undefined) return
+    const message = `Step '${name}' had lost a race, and was canceled before a pivot started`
+    const failure = { reason: 'failed', step: name, code: 'canceled', message } as const
+    this.#journal.move(entry, {
+      state: 'failed',
+      failure,
+      endedAtMs: this.#circumstances.now.earliestMs,
+    })
+    this.#hasDueWork = true
   }
 
   /**
@@ -759,7 +790,8 @@ class Planner {
     const known = steps.filter(({ name }) => journal.get(name) !== undefined)
     if (known.length > 0) return known
     throw workflowValues.invalidValue(
-      `Since its repair, the function asks for '${steps[0]?.name}' instead of '${expected.name}', whose effect stands. ` +
+      `Since its repair, the function asks for '${steps[0]?.name}' instead of '${expected.name}', ` +
+        'whose effect stands. ' +
         `Guard a renamed step with \`w.since\`. If both may take effect, restart with \`--repeat ${expected.name}\``,
     )
   }
@@ -803,14 +835,12 @@ class Planner {
 
   /** Returns true if this plan can start an attempt of a step or of its compensation. */
   #mayAttempt(request: Request, entry: Entry | undefined): boolean {
-    const { inbox, mayStart, quietSteps } = this.#circumstances
+    const { mayStart } = this.#circumstances
     const task = entry === undefined ? NEW_TASK : taskOf(entry)
     const isDue =
       task.state === 'ready' ||
       (task.state === 'retrying' && this.#isDue(task.setback.retryAtMs)) ||
-      (task.state === 'waiting' &&
-        task.seenWakes !== inbox.wakes &&
-        !quietSteps?.has(entry?.children?.key ?? ''))
+      (entry !== undefined && this.#hasNewsOfChildren(entry))
     this.#hasDueWork ||= isDue
     return (
       isDue && mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))

@@ -3,7 +3,14 @@
  */
 
 /** The reasons not to continue a run that an operator can overrule with `--allow`. */
-export const RISKS = ['aborted', 'canceled', 'interrupted', 'cleanup', 'used-result'] as const
+export const RISKS = [
+  'aborted',
+  'canceled',
+  'interrupted',
+  'cleanup',
+  'used-result',
+  'paid',
+] as const
 
 /** One of `RISKS`. */
 export type Risk = (typeof RISKS)[number]

@@ -174,7 +174,9 @@ export async function readTree(
 function stepKeysToRead({ journal, status }: RunTree, repeat: readonly string[]): string[] {
   const hasFailed = status === 'failed' || status === 'compensated'
   return journal.entries.flatMap(({ name, step, children }) =>
-    children && (hasFailed || step.setback || repeat.includes(name)) ? children.key : [],
+    children && (hasFailed || step.setback || step.state === 'failed' || repeat.includes(name))
+      ? children.key
+      : [],
   )
 }
 
@@ -216,8 +218,9 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
       entry.delivery.state !== 'dropped' &&
       ['ready', 'waiting', 'retrying'].includes(entry.step.state) &&
       entry.generation === (entry.children?.generation ?? 0)
-    const repeat =
-      entry.step.state === 'succeeded' && entry.undo === undefined ? ` --repeat ${entry.name}` : ''
+    const isHandled =
+      row.status === 'completed' || (entry.step.state === 'succeeded' && entry.undo === undefined)
+    const repeat = isHandled ? ` --repeat ${entry.name}` : ''
     if (!isWaiting)
       throw new RepairRefused(
         `${subject}, which does not wait for it now`,

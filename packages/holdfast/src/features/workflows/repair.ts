@@ -11,6 +11,7 @@
  *   F6. A repaired run starts no new step in place of one whose effect stands, even if a release has renamed that one.
  */
 import { assert } from '../../base/errors/index.ts'
+import { stepGroupOf } from '../../model/index.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,
@@ -84,7 +85,9 @@ export function planRepair(
     ...run.journal.entries.map(({ name }) => name),
     ...below.flatMap((each) => each.steps.map(({ name }) => `${each.run.name}/${name}`)),
   ])
-  const unknown = request.repeat?.find((name) => !names.has(name))
+  const unknown = request.repeat?.find(
+    (name) => !names.has(name) && ![...names].map(stepGroupOf).includes(name),
+  )
   if (unknown !== undefined && !request.isBulk)
     throw new RepairRefused(`has no step '${unknown}'`, SEE_STEPS)
   const children = below
@@ -223,8 +226,18 @@ class RepairPlanner {
     return this.#ancestry === undefined ? name : `${this.#run.name}/${name}`
   }
 
+  /** The name of a group, such as `pay` for `pay:1`, selects those of its steps that have not succeeded. */
   #isRepeated(entry: Entry): boolean {
-    return this.#request.repeat?.includes(this.#nameOf(entry)) === true
+    const { repeat = [] } = this.#request
+    const name = this.#nameOf(entry)
+    return (
+      repeat.includes(name) ||
+      (entry.step.state !== 'succeeded' && repeat.includes(stepGroupOf(name)))
+    )
+  }
+
+  #isOneOfGroup(entry: Entry): boolean {
+    return this.#isRepeated(entry) && !this.#request.repeat?.includes(this.#nameOf(entry))
   }
 
   /** True for the step that has ended the run, and for one that keeps a run in progress from going on. */
@@ -287,17 +300,23 @@ class RepairPlanner {
   #mayRepeat(entry: Entry): boolean {
     if (!this.#isRepeated(entry) || !hasEnded(entry.step)) return false
     const hasSucceeded = entry.step.state === 'succeeded'
-    const { isRestart } = this.#request
+    const { isRestart, allow = [] } = this.#request
     if (this.#isNamed && !isRestart && hasSucceeded)
       throw new RepairRefused(`has completed step '${entry.name}'`, USE_RESTART)
     // The name is meant for the runs in which the step is missing, and not for those that have paid in some way.
     const hasPaid = hasSucceeded
       ? entry.isPivot
-      : this.#standing.some((each) => mayReplace(each, entry))
+      : !allow.includes('used-result') && this.#standing.some((each) => mayReplace(each, entry))
     if (!this.#isNamed && (hasPaid || !isRestart)) return false
+    // The same command may have sent it a moment ago, when its outcome was unknown.
+    if (hasSucceeded && entry.isPivot && !allow.includes('paid'))
+      throw new RepairRefused(
+        `has completed the pivot '${entry.name}'`,
+        'To make it take effect a second time, pass `--allow paid`.',
+      )
     if (hasSucceeded && entry.children === undefined) assertNoPivotFollows(entry, this.#standing)
     const pivot = this.#standing.find((each) => hasPivot(each) && follows(each, entry))
-    if (pivot !== undefined && !this.#request.allow?.includes('used-result'))
+    if (pivot !== undefined && !allow.includes('used-result'))
       throw new RepairRefused(
         `may have made up for the outcome of '${entry.name}' in step '${pivot.name}', which cannot be taken back`,
         'If both steps should take effect, pass `--allow used-result`.',
@@ -506,7 +525,7 @@ class RepairPlanner {
         'Do their work by hand, and record the result of the step with `--assume succeeded`.',
       )
     const count = this.#repairChildren(entry, children)
-    if (count === 0 && this.#run.status === 'completed')
+    if (count === 0 && this.#run.status === 'completed' && !this.#isOneOfGroup(entry))
       throw new RepairRefused(`has no failed children in step '${entry.name}'`, SEE_STEPS)
     const mayHaveNewItems =
       known.mayHaveNewItems ||
@@ -555,7 +574,9 @@ class RepairPlanner {
       } catch (error) {
         if (!(error instanceof RepairRefused)) throw error
         const problem = `has the child '${child.name}' ${child.id}, which ${error.message}`
-        const isFutile = (skipped += 1) === candidates.length && isWanted
+        // If the operator has selected a group, another of its steps may have a child that can run.
+        const isFutile =
+          (skipped += 1) === candidates.length && isWanted && !this.#isOneOfGroup(entry)
         if (error.stopsParent || isFutile || !maySkip)
           throw new RepairRefused(problem, error.fix, error)
         repair.notes.push(`It ${problem}. That child does not run again. ${error.fix}`)

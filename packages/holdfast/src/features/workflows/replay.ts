@@ -54,7 +54,7 @@ export interface ReplaySource {
   readonly input: string | null
   readonly version: number
   /** Receives what the function reports. The check of a deploy has none. */
-  readonly progress?: RunProgress
+  readonly progress?: RunProgress | undefined
 }
 
 /** How the function has ended. `failed` means that it has not caught the error of the named step. */
@@ -72,7 +72,12 @@ export const PRETENDED_FAILURE: Error = new Error(
   'Holdfast has rejected this step in a spare replay, to see whether it is still awaited',
 )
 
-const GUARD_IT = 'Guard the change with `w.since`, or keep the old code until its runs have ended'
+/** How often an experiment lets the function catch that error and try something else. */
+export const PRETENDED_ROUNDS_MAX = 100
+
+const GUARD_IT =
+  'Guard the change with `w.since`, or keep the old code until its runs have ended. ' +
+  "After a rollback, keep a withdrawn step as `if (!w.since('withdrawn'))`"
 
 /**
  * Passes the function's unhandled rejections to `#onUnhandled`, so that they do not end the process. Every
@@ -83,9 +88,17 @@ const watchRejections = rejectionWatcher((error) =>
 )
 
 /** The promise of a step, which notices whether the function uses it. */
-class StepPromise {
-  isAwaited = false
+export class StepPromise {
+  readonly name: string
+  /** How often the function has awaited it. */
+  uses = 0
+  /** It does not settle for later uses, so that a loop which catches a pretended failure comes to an end. */
+  usesMax: number = Infinity
   readonly outcome: PromiseWithResolvers<unknown> = Promise.withResolvers()
+
+  constructor(name: string) {
+    this.name = name
+  }
 
   /** The function may await the step later, so the rejection must not count as unhandled now. */
   reject(reason: Error): void {
@@ -95,7 +108,7 @@ class StepPromise {
 
   // oxlint-disable-next-line unicorn/no-thenable -- `await` bypasses the `then` of a real promise.
   then(...callbacks: Parameters<Promise<unknown>['then']>): Promise<unknown> {
-    this.isAwaited = true
+    if ((this.uses += 1) > this.usesMax) return new Promise(() => {})
     return this.outcome.promise.then(...callbacks)
   }
 
@@ -114,6 +127,8 @@ export class Replay {
   readonly requests: Map<string, Request> = new Map()
   /** What `since` has returned, by the name of its entry. */
   readonly decisions: Map<string, boolean> = new Map()
+  /** For each step, the one after whose outcome the function has asked for it. */
+  readonly causes: Map<string, string | undefined> = new Map()
   ending: FunctionOutcome | undefined
   /** How this release differs from the journal, if it does. The release then cannot even compensate the run. */
   misfit: string | undefined
@@ -211,7 +226,7 @@ export class Replay {
 
   /** True if the function has awaited a step, or has passed it on to something that does. */
   isAwaited(name: string): boolean {
-    return this.#promises.get(name)?.isAwaited === true
+    return (this.#promises.get(name)?.uses ?? 0) > 0
   }
 
   /** Returns the failed steps that an error stands for: directly, as its `cause`, or among its `errors`. */
@@ -282,6 +297,7 @@ export class Replay {
       return
     }
     this.#open.delete(name)
+    this.scope.lastOutcome = name
     this.#isRunning = true
     if (failure === undefined) promise?.outcome.resolve(value)
     else {
@@ -304,9 +320,11 @@ export class Replay {
     const known = this.requests.size
     this.#isReplaying = true
     this.#isRunning = true
-    for (const promise of names.map((name) => this.#promises.get(name)))
-      if (error === undefined) promise?.outcome.resolve(undefined)
-      else promise?.reject(error)
+    for (const promise of names.flatMap((name) => this.#promises.get(name) ?? [])) {
+      promise.usesMax = promise.uses + PRETENDED_ROUNDS_MAX
+      if (error === undefined) promise.outcome.resolve(undefined)
+      else promise.reject(error)
+    }
     await drainMicrotasks()
     return [...this.requests.keys()].slice(known)
   }
@@ -380,7 +398,7 @@ export class Replay {
     watchRejections()
     await drainMicrotasks()
     this.#isRunning = false
-    if (this.#againPromise?.isAwaited === false && this.ending?.kind !== 'aborted')
+    if (this.#againPromise?.uses === 0 && this.ending?.kind !== 'aborted')
       this.reportMistake('`again` is not awaited. Write `return w.again(input)`')
     if (this.ending === undefined && this.#open.size === 0)
       this.reportMistake(
@@ -424,7 +442,8 @@ export class Replay {
     const difference = entry && findDifference(entry, request, this.#hasPassedPivot)
     if (difference !== undefined) this.misfit ??= `${subject} ${difference}. ${GUARD_IT}`
     this.#unreached.delete(name)
-    const promise = new StepPromise()
+    const promise = new StepPromise(name)
+    this.causes.set(name, this.scope.lastOutcome)
     this.requests.set(name, request)
     this.#open.set(name, request)
     this.#promises.set(name, promise)
@@ -471,7 +490,7 @@ export class Replay {
   #again(input: unknown): StepPromise {
     this.#assertInFunction('`again`')
     this.ending ??= { kind: 'again', input }
-    return (this.#againPromise = new StepPromise())
+    return (this.#againPromise = new StepPromise('again'))
   }
 
   /**

@@ -75,6 +75,11 @@ export interface ChildRequest extends Common {
 /** A step that the function has asked for. */
 export type Request = FunctionRequest | CallRequest | TimerRequest | ChildRequest
 
+/** True for a sleep or a wait. */
+export function isTimer(request: Request): request is TimerRequest {
+  return request.kind === 'sleep' || request.kind === 'wait'
+}
+
 /** The options of any step, as the function has passed them. */
 export interface Options {
   readonly retry?: QueueOptions['retry']
