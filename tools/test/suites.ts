@@ -161,7 +161,7 @@ const ONE_VERSION = new RegExp(
     'leaders/rounds',
     'reconciliation/million-rows',
     'regressions/(idle-connections-kept|restore)',
-    'workflows/operators',
+    'workflows/(operators|programs)',
     'sharding/moves/(held|streams)',
   ].join('|'),
 )

@@ -1,0 +1,147 @@
+/**
+ * The service that runs generated programs, in three releases. Release 2 changes steps, and cannot read some events.
+ * Release 3 is the documented repair, and renames the workflows. Both have a refinement that stored inputs fail.
+ */
+import assert from 'node:assert/strict'
+import { job, service, sql, system, workflow } from 'holdfast'
+import { z } from 'zod'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import type { World } from '../../../../packages/holdfast/src/base/world/index.ts'
+import type { ConnectionPool } from '../../../../packages/holdfast/src/db/index.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'
+import { ManualNetwork } from '../../../support/manual-world.ts'
+import type { BankClient } from './bank.ts'
+import {
+  bankContract,
+  payments,
+  Receipt,
+  requestIn,
+  serveBank,
+  toBank,
+  toResult,
+} from './effects.ts'
+import { Interpreter } from './interpreter.ts'
+import type { Seen } from './ledger.ts'
+import { type Run, SECONDS } from './program.ts'
+import { isInSpareReplay } from './spare-replays.ts'
+
+/** The retries of every step without its own. */
+export const RETRY = { maxAttempts: 3, maxDelay: '8s', maxDuration: '20s' } as const
+
+const database = sql({ migrations: new URL('./', import.meta.url) })
+const unused = (): never => assert.fail('`serveBank` answers instead')
+const bankService = service(bankContract, database, {
+  handlers: { post: unused, pay: unused, release: unused, refund: unused },
+})
+
+/** Declares one release. Clients have release 0, whose schemas do not have defaults yet. */
+export function declareRelease(
+  release: number,
+  bank: BankClient,
+  { random }: Pick<World, 'random'>,
+) {
+  const nonce =
+    release === 0
+      ? z.number().optional()
+      : z.number().default(() => Math.floor(random.float() * 1e6))
+  const event = z.object({ number: z.number(), nonce })
+  const memo = z
+    .string()
+    .refine(() => release < 2)
+    .optional()
+  const limits = { retry: RETRY, concurrency: { perInstance: 100 } }
+  const feeJob = job(payments, database, {
+    name: 'fee',
+    input: z.string(),
+    result: Receipt,
+    ...limits,
+    run: async (context) =>
+      toResult(
+        await bank.request({
+          action: 'post',
+          path: context.input,
+          key: context.idempotencyKey,
+          seen: {},
+        }),
+        context,
+      ),
+  })
+  const declare = (name: Run['workflow']) =>
+    workflow(payments, database, {
+      name: release === 3 ? `${name}Payment` : name,
+      storedName: name,
+      input: z.object({
+        id: z.string(),
+        run: z.any(),
+        cycle: z.number(),
+        seen: z.record(z.string(), z.string()),
+        nonce,
+        memo,
+      }),
+      id: ({ id }) => id,
+      events: {
+        approval: event,
+        hold: release === 2 ? event.extend({ reason: z.string() }) : event,
+      },
+      ...limits,
+      ...(name === 'timed' && { timeout: `${SECONDS.runTimeout}s` as const }),
+      ...(name === 'notifying' && {
+        onCompensated: ({ tx, id, principal }) =>
+          requestIn(tx, bank, { action: 'notify', path: `${principal?.tenant}/${id}`, seen: {} }),
+      }),
+      run: (w, input): Promise<Seen> =>
+        new Interpreter(w, input, { release, bank, feeJob, workflowOf }).execute(),
+    })
+  const workflows = {
+    plain: declare('plain'),
+    notifying: declare('notifying'),
+    timed: declare('timed'),
+  }
+  const workflowOf = (run: Run) => workflows[run.workflow]
+  const declared = service(payments, database, {
+    uses: [toBank],
+    handlers: {},
+    jobs: [feeJob],
+    workflows: Object.values(workflows),
+  })
+  return {
+    workflowOf,
+    service: declared,
+    system: system('programs', { services: [declared, bankService] }),
+  }
+}
+
+/** Starts a worker. @throws HF_WORKFLOW_RELEASE_REFUSED */
+export async function startRelease(
+  release: number,
+  remote: BankClient,
+  world: World,
+  connections: ConnectionPool,
+): Promise<ServiceHost> {
+  const bank: BankClient = {
+    note: (...note) => void (isInSpareReplay() || remote.note(...note)),
+    async request(request) {
+      const response = await remote.request(request)
+      // Virtual time cannot pass while others wait for a transaction.
+      if (response.delaySeconds > 0 && request.key !== undefined)
+        await new Promise<void>((resolve) =>
+          world.timers.after(response.delaySeconds * 1_000, resolve),
+        )
+      return response
+    },
+  }
+  const network = new ManualNetwork()
+  await network.listen({ host: 'bank', port: 1 }, serveBank(bank))
+  const host = assembleHost({
+    ...declareRelease(release, bank, world),
+    world: { ...world, network },
+    connections,
+    worker: { name: 'worker', release: `v${release}`, leaseMs: 5_000 },
+    shutdownGraceMs: 1_000,
+    migrations: [{ number: 1, name: 'committed', sql: 'create table committed (line int)' }],
+    resolve: (target) => `http://${target}:1`,
+    onTelemetry() {},
+  })
+  await host.start()
+  return host
+}

@@ -1,0 +1,32 @@
+/**
+ * Applies every rule to the ledgers of a batch in which all runs should have ended.
+ */
+import { EFFECT_RULES } from './effect-rules.ts'
+import { ENDING_RULES } from './ending-rules.ts'
+import type { Ledger } from './ledger.ts'
+import { REPAIR_RULES } from './repair-rules.ts'
+import { VALUE_RULES } from './value-rules.ts'
+
+/** A broken rule. */
+export interface Violation {
+  readonly rule: string
+  readonly detail: string
+  readonly ledger: Ledger
+}
+
+/** Returns the first violation of each rule in each ledger. */
+export function findViolations(ledgers: readonly Ledger[], isReliable: boolean): Violation[] {
+  const rules = Object.entries({
+    ...EFFECT_RULES,
+    ...VALUE_RULES,
+    ...ENDING_RULES,
+    ...REPAIR_RULES,
+  })
+  const context = { isReliable, keys: new Map<string, string>() }
+  return ledgers.flatMap((ledger) =>
+    rules.flatMap(([rule, check]) => {
+      const [detail] = check(ledger, context)
+      return detail === undefined ? [] : { rule, detail, ledger }
+    }),
+  )
+}

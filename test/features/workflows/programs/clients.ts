@@ -1,0 +1,62 @@
+/**
+ * Starts, informs, cancels and reads runs as an application does, and records the answers.
+ */
+import assert from 'node:assert/strict'
+import { createWorkflowWriter } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import type { WorkflowWriter } from '../../../../packages/holdfast/src/model/index.ts'
+import type { declareRelease } from './application.ts'
+import type { Platform } from './faults.ts'
+import type { Ledger } from './ledger.ts'
+import { type Action, runOf } from './program.ts'
+
+/** The last release, as code outside the workers has it. */
+export type Deployment = ReturnType<typeof declareRelease> & Pick<Platform, 'database' | 'world'>
+
+/** Opens a run for its tenant. `workflowsIn` is not deterministic, because it spaces notifications in real time. */
+export function openRun({ database, workflowOf }: Deployment, ledger: Ledger, path: string) {
+  const [tenant = '', ...rest] = path.split('/')
+  const workflow = workflowOf(ledger.runs.get(path) ?? assert.fail(`${path} is not a run`))
+  const access = { workflow, principal: { id: 'ann', tenant }, onChange() {} }
+  const workflows: WorkflowWriter = createWorkflowWriter(
+    (_, work) =>
+      database.transaction({ timeoutMs: 60_000 }, (executor) => work({ ...access, executor })),
+    (_, work) => work({ ...access, executor: database }),
+  )
+  return { workflows, workflow, id: rest.join('/') }
+}
+
+/** Performs one action. */
+export async function act(
+  deployment: Deployment,
+  ledger: Ledger,
+  { kind, number, target }: Action,
+): Promise<void> {
+  const waiting = [...ledger.statements].flatMap(([path, each]) =>
+    each.kind === 'wait' ? runOf(path) : [],
+  )
+  const paths = {
+    start: [ledger.root],
+    cancel: [...ledger.runs.keys()],
+    approval: waiting,
+    hold: waiting,
+  }[kind]
+  const path = paths[target % paths.length]
+  if (path === undefined) return
+  const { workflows, workflow, id } = openRun(deployment, ledger, path)
+  if (kind === 'start') {
+    const { isNew } = await workflows.start(workflow, {
+      id,
+      run: ledger.program.run,
+      cycle: 0,
+      seen: {},
+      memo: 'old',
+    })
+    ledger.add({ kind: 'started', path, value: isNew ? 'new' : 'known' })
+  } else if (kind === 'cancel') {
+    ledger.add({ kind: 'canceled', path, value: await workflows.cancel(workflow, id) })
+  } else {
+    const idempotencyKey = `${kind}:${number}`
+    const answer = await workflows.send(workflow, id, kind, { number }, { idempotencyKey })
+    ledger.add({ kind: 'sent', path, value: `${idempotencyKey} ${answer}` })
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Names the situations that a program has really been in, so that the test cannot pass because nothing happened.
+ */
+import type { Ledger } from './ledger.ts'
+import { runOf } from './program.ts'
+
+/** Returns the situations in a ledger. */
+export function* listCoverage(ledger: Ledger): Generator<string> {
+  for (const { path, outcome } of ledger.requests('post')) {
+    const { role, via, isLarge } = ledger.effectAt(path)
+    yield* [`${role} by ${via}`, `${role} ${outcome}`]
+    if (isLarge) yield 'large result'
+  }
+  for (const { path } of ledger.requests('undo')) yield `undo by ${ledger.effectAt(path).via}`
+  if (ledger.requests('notify').length > 0) yield 'onCompensated'
+  if (ledger.notes('stuck').some(({ value }) => value.includes('no longer retain')))
+    yield 'key expired'
+  const payouts = ledger.payouts(ledger.root)
+  if (payouts.length > 1) yield 'several payouts'
+  if (payouts.some(({ path }) => runOf(path) !== ledger.root)) yield 'payout in a child'
+  for (const { path, value } of ledger.notes('received')) {
+    yield `${ledger.statements.get(path)?.kind} ${value.split(' ')[0]}`
+    if (value.includes(':')) yield 'event taken'
+  }
+  for (const { value } of ledger.notes('reached')) if (value !== '') yield `change ${value}`
+  for (const { value } of ledger.notes('canceled')) yield `cancel ${value}`
+  for (const { value } of ledger.notes('sent')) yield `send ${value.split(' ')[1]}`
+  for (const { value } of ledger.notes('repaired')) yield `operator: ${value}`
+  for (const { value } of ledger.notes('refused')) yield `refused: ${value.split(':')[0]}`
+  for (const { value } of ledger.notes('previewed')) yield `preview: ${value}`
+  for (const [path, { status, failure, leftOver }] of ledger.endings) {
+    yield `${path === ledger.root ? 'run' : 'child'} ${status}`
+    if (failure !== undefined) yield `reason ${failure.reason}`
+    if (leftOver.length > 0) yield 'event left over'
+    if (ledger.cycleOf(path) > 0) yield 'again'
+    if (path.split('/').length > 5) yield 'grandchild'
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Generated workflows run on the real engine, against a bank that keeps its own ledger.
+ *
+ * `program.ts` defines what is generated, `batch.ts` runs it, and the files named `*-rules.ts` say what must hold.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { byLevel } from '../../../support/level.ts'
+import { searchPrograms } from './search.ts'
+
+const combine = (firsts: string[], seconds: string[]): string[] =>
+  firsts.flatMap((first) => seconds.map((second) => `${first} ${second}`))
+
+/** The least number of programs that must have been in each situation. */
+const MINIMUMS = new Map([
+  [
+    5,
+    [
+      ...combine(
+        ['debit by', 'payout by', 'undo by'],
+        ['step', 'single attempt', 'transaction', 'call', 'vendor call'],
+      ),
+      ...combine(['debit', 'payout'], ['declined', 'repeated']),
+      ...combine(['run', 'child'], ['completed', 'compensated']),
+      ...combine(['any', 'race', 'child', 'fanOut', 'sleep', 'wait'], ['ok']),
+      ...combine(['send'], ['sent', 'not-started', 'too-late']),
+      ...combine(['event'], ['taken', 'left over']),
+      ...combine(['preview:'], ['renewed', 'retried', 'kept', 'children']),
+      ...'again, grandchild, fee by job, large result, onCompensated, effect caught'.split(', '),
+      'several payouts',
+      'payout in a child',
+    ],
+  ],
+  [
+    1,
+    [
+      ...combine(['reason'], ['aborted', 'canceled', 'failed', 'refused', 'timeout']),
+      ...combine(['cancel'], ['canceled', 'pending', 'too-late']),
+      ...combine(['change false in', 'change true in'], ['release 3']),
+      ...combine(
+        ['operator: retry'],
+        ['assume failed', 'assume succeeded', 'repeat', 'in bulk, revived'],
+      ),
+      ...combine(
+        ['operator: restart'],
+        ['in bulk, revived', 'confirmed, revived', 'confirmed, corrected, revived'],
+      ),
+      ...combine(['refused:'], ['retry in bulk', 'restart in bulk', 'restart confirmed']),
+      ...'crash, pause, deploy, run failed, run abandoned, child caught, key expired'.split(', '),
+    ],
+  ],
+])
+
+test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {
+  const runs = byLevel({ push: 240, full: 720 })
+  const counts = await searchPrograms({
+    runs,
+    seed: 1,
+    isReal: false,
+    log: (text) => t.diagnostic(text),
+  })
+  for (const [minimum, situations] of MINIMUMS)
+    assert.deepEqual(
+      situations.filter((each) => (counts.get(each) ?? 0) < minimum),
+      [],
+    )
+})

@@ -1,0 +1,94 @@
+/**
+ * The rules about `retry` and `restart`. All other rules apply to repaired runs too.
+ */
+import type { Rules } from './ledger.ts'
+import { parentOf, runOf } from './program.ts'
+
+/** The rules. */
+export const REPAIR_RULES: Rules = {
+  *'a repair accepts exactly the runs that it may continue'(ledger) {
+    for (const { path, value: ending, number } of ledger.notes('ended')) {
+      const [repair] = ledger.repairs(/revived/, number)
+      const isBefore = (line: { readonly number: number }): boolean => line.number < number
+      if (path !== ledger.root) {
+        if (repair?.path === path) yield `${path} was repaired without its parent`
+        continue
+      }
+      const how = repair?.value ?? 'refused'
+      const wasCanceled = ledger.notes('canceled', path).some(({ value }) => value !== 'not-found')
+      const needsConfirmation =
+        wasCanceled ||
+        ending.endsWith('aborted') ||
+        ledger.requests('notify').some((each) => each.path === path && isBefore(each))
+      const isUndone = ledger
+        .requests('undo', `${path}/${ledger.cycleOf(path, number)}`)
+        .some((each) => runOf(each.path) === path && isBefore(each))
+      const isSimple =
+        ledger.runs.size === 1 &&
+        ledger.requests('post').every((each) => ledger.effectAt(each.path).role !== 'fee')
+      const isWrong =
+        (repair === undefined && ledger.repairs(/abandon/).length === 0) ||
+        (how.includes('in bulk') && needsConfirmation) ||
+        (how.startsWith('retry') && isUndone) ||
+        (isSimple &&
+          !needsConfirmation &&
+          !how.startsWith(ending.startsWith('failed') ? 'retry in bulk' : 're')) ||
+        (isSimple && !needsConfirmation && !how.includes('in bulk'))
+      if (isWrong) yield `the run was ${ending}, and its repair was: ${how}`
+    }
+  },
+
+  *'a repair does what its preview has shown'(ledger) {
+    for (const { path, value, number } of ledger.notes('previewed')) {
+      if (ledger.statements.get(path)?.kind !== 'effect' || ledger.repairs(/./, number).length > 0)
+        continue
+      const next = ledger.attempts('post', path).find((each) => each.number > number)
+      if (value.startsWith('kept') && next !== undefined)
+        yield `line ${next.number} repeats a kept step`
+      const isCorrected = ledger.received(path, /corrected/) !== undefined
+      if (value === 'corrected' && ledger.received(path, /^ok/) && !isCorrected)
+        yield `${path} has its old result`
+    }
+    const { root, revivedAt } = ledger
+    const step = `${root}/${ledger.cycleOf(root)}/${ledger.endings.get(root)?.failure?.step}`
+    const wasRestarted = ledger.notes('ended', root).some(({ number }) => number < revivedAt)
+    const isKept = ledger.notes('previewed', step).at(-1)?.value === 'kept-failure'
+    if (
+      wasRestarted &&
+      !isKept &&
+      ledger.statements.get(step)?.kind === 'effect' &&
+      ledger.attempts('post', step).every(({ number }) => number < revivedAt)
+    )
+      yield `${step} has ended the run again without an attempt`
+  },
+
+  *'a step does not run again while its fallback stands'(ledger) {
+    for (const { path, seen, number } of ledger.standing(ledger.root))
+      for (const [failed, value] of Object.entries(seen)) {
+        const again = ledger
+          .standing(failed)
+          .find((each) => ledger.repairs(/^restart|in bulk/, number, each.number).length > 0)
+        if (value.startsWith('caught') && again !== undefined)
+          yield `${again.path} and ${path} both stand`
+      }
+  },
+
+  *'a step runs only while the effects before it stand'(ledger) {
+    for (const { path, seen, number, context } of ledger.requests('post')) {
+      const standing = ledger.standing(runOf(path), number).map((each) => `ok ${each.number}`)
+      for (const [earlier, value] of Object.entries(context === undefined ? {} : seen))
+        if (
+          ledger.statements.get(earlier)?.kind === 'effect' &&
+          value.startsWith('ok') &&
+          !standing.includes(value)
+        )
+          yield `line ${number} relies on ${earlier}`
+      const endedAt = ledger.notes('ended', ledger.root)[0]?.number ?? Infinity
+      const isReached = ledger
+        .notes('reached', parentOf(runOf(path)))
+        .some((each) => endedAt < each.number && each.number < number)
+      if (number > endedAt && runOf(path) !== ledger.root && !isReached)
+        yield `line ${number} comes before its parent has reached it`
+    }
+  },
+}
