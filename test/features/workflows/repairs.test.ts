@@ -143,6 +143,20 @@ suite('a repair', { concurrency: 8 }, () => {
     await run.until('completed')
   })
 
+  test('applies a `since` that the run reaches for the first time', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('compensated', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step('pay', vendor.pay('pay'), PIVOT)
+        if (w.since('audit')) await w.step('audit', vendor.apply('audit'))
+      },
+    })
+    await run.restart()
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['debit', 'pay', 'audit'])
+  })
+
   test('keeps a failure whose fallback stands, and reopens one whose fallback was declined', async () => {
     const vendor = new Vendor(/first|pay/)
     const run = await afterOutage('failed', vendor, {

@@ -40,7 +40,7 @@ import {
   type TimerRequest,
 } from './requests.ts'
 import { type Decisions, searchDecisions } from './since.ts'
-import { type Entry, mayHaveEffect, savedOutputOf } from './states.ts'
+import { type Entry, hasEnded, mayHaveEffect, savedOutputOf } from './states.ts'
 import { eventValue, inputValue, resultValue, type StoredEvent } from './value-schemas.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
@@ -157,14 +157,14 @@ export class Replay {
   #againPromise: StepPromise | undefined
   /** True from the start or a delivery until the function waits again. Only then may it ask for steps. */
   #isRunning = true
-  /** True while the function may be at a line that an earlier execution has passed. */
-  #isPast: boolean
   /** True until the function has received every outcome that an earlier execution has saved. */
   #isReplaying: boolean
+  /** Like `#isReplaying`, but `pretend` does not set it. */
+  #hasOutcomesAhead: boolean
 
   private constructor(source: ReplaySource, journal: Journal, given: Decisions) {
     this.#source = source
-    this.#isReplaying = journal.size > 0
+    this.#isReplaying = this.#hasOutcomesAhead = journal.size > 0
     this.events = new EventReader(source.workflow)
     this.#inputRecord = journal.header.received
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
@@ -172,7 +172,6 @@ export class Replay {
     const recorded = journal.entries.filter(({ kind }) => kind === 'since')
     for (const { name } of recorded) this.#unreached.delete(name)
     this.#given = new Map([...recorded.map(({ name }) => [name, true] as const), ...given])
-    this.#isPast = journal.size > 0
     this.#hasPassedPivot = journal.phase.state === 'committed'
   }
 
@@ -197,8 +196,7 @@ export class Replay {
       if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
       await replay.deliver(entry)
     }
-    replay.#isPast = journal.entries.some(({ delivery }) => delivery.state === 'detached')
-    replay.#isReplaying = false
+    replay.#isReplaying = replay.#hasOutcomesAhead = false
     const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
     const [instead] = replay.#open.keys()
     if (missed !== undefined)
@@ -207,6 +205,15 @@ export class Replay {
         `The run has the step '${missed.name}', but the function ` +
           `${instead === undefined ? 'ends' : `asks for '${instead}'`} before it. ${GUARD_IT}`
     return replay
+  }
+
+  /**
+   * True while the function may be at a line that an earlier execution has passed. After a rewind, that matters only
+   * until it has reached every step whose outcome or effect remains.
+   */
+  get #isPast(): boolean {
+    if (this.#hasOutcomesAhead) return true
+    return [...this.#unreached.values()].some((each) => hasEnded(each.step) || mayHaveEffect(each))
   }
 
   /** Why the run cannot go forward. */
