@@ -157,6 +157,20 @@ suite('a repair', { concurrency: 8 }, () => {
     assert.deepEqual(vendor.effects, ['debit', 'pay', 'audit'])
   })
 
+  test('keeps a long journal whose first step needs no save before it', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('failed', vendor, {
+      async main(w) {
+        await w.child('open', item, { id: `${w.id}.1` })
+        await w.step('report', () => 'x'.repeat(7_000))
+        await w.step('pay', vendor.pay('pay'), PIVOT)
+      },
+    })
+    await run.restart()
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['pay'])
+  })
+
   test('keeps a failure whose fallback stands, and reopens one whose fallback was declined', async () => {
     const vendor = new Vendor(/first|pay/)
     const run = await afterOutage('failed', vendor, {

@@ -239,10 +239,11 @@ export class Journal {
     return this.set(to, { delivery: { state: 'pending' } })
   }
 
-  /** Notes that the recent entries move to `hf.workflow_step`. */
+  /** Notes that the recent entries move to `hf.workflow_step`. They are lost unless this draft is saved. */
   archive(): void {
     this.#recent.clear()
     this.hasArchive = true
+    this.isChanged = true
   }
 }
 
