@@ -12,7 +12,11 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'unstable-step-key',
     'The idempotency key of a call depends on the worker that sends it.',
-    patch('run.ts', 'deriveKey(workflow.storedName, runId, start,', 'deriveKey(owner, runId, start,'),
+    patch(
+      'run.ts',
+      'deriveKey(workflow.storedName, runId, start,',
+      'deriveKey(owner, runId, start,',
+    ),
   ),
   workflowBug(
     'unfenced-cancel',
@@ -22,7 +26,7 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'journal-after-commit',
     'A transaction commits, and the journal is saved afterward.',
-    patch('run.ts', 'toStatements(save),\n    })', '[] })'),
+    patch('run.ts', 'this.#statementsOf(save),\n    })', '[] })'),
     patch(
       'run.ts',
       'if (prepared !== undefined) return',

@@ -264,15 +264,14 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
       })
     }
 
-    test("a run is parked until the operation's output schema accepts its saved output", async () => {
+    test("a release is refused until the operation's output schema accepts its saved output", async () => {
       const Held = z.object({ id: z.string() })
       await using deployment = await Deployment.open(engine, { output: Held })
       await deployment.start()
       await deployment.untilHeld()
 
-      await deployment.deploy({ output: Held.extend({ fee: z.int() }) })
-      assert.match(
-        await deployment.untilStuck(),
+      await assert.rejects(
+        deployment.deploy({ output: Held.extend({ fee: z.int() }) }),
         /does not match the output of wallet\.hold: .*fee/,
       )
 

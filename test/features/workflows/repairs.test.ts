@@ -171,6 +171,23 @@ suite('a repair', { concurrency: 8 }, () => {
     assert.deepEqual(vendor.effects, ['pay'])
   })
 
+  test('gives an ordinary step that has returned `fail` a new key only if it is named', async () => {
+    const keys: string[] = []
+    const run = await afterOutage('failed', new Vendor(), {
+      main: (w) =>
+        w.step(
+          'charge',
+          ({ idempotencyKey, fail }) => (keys.push(idempotencyKey), fail('declined')),
+        ),
+    })
+    for (const repeat of [[], ['charge']])
+      await run.retry({ repeat }).then(() => run.until('failed'))
+    assert.deepEqual(
+      keys.map((key) => keys.indexOf(key)),
+      [0, 0, 2],
+    )
+  })
+
   test('keeps a failure whose fallback stands, and reopens one whose fallback was declined', async () => {
     const vendor = new Vendor(/first|pay/)
     const run = await afterOutage('failed', vendor, {

@@ -3,7 +3,7 @@
  * new ones and a report. It does no I/O, and runs no code of the workflow.
  *
  * Invariants:
- *   F1. A step gets a new idempotency key only if it was undone or declined, or if the operator repeats its success.
+ *   F1. A step gets a new idempotency key only if it was undone or declined, or if the operator repeats its outcome.
  *   F2. A step that has succeeded and was not undone runs again only if the operator names it.
  *   F3. A failure that the function has handled stays in place if an effect that stands may have replaced it.
  *   F4. Work that its key does not protect runs again only if the operator names the run, the step or the risk.
@@ -424,8 +424,13 @@ class RepairPlanner {
     }
     if (this.#isCause(entry)) this.#checkHandlers(entry)
     if (children !== undefined) return this.#reopenChildren(entry, children)
+    // An ordinary step may have had a part of its effect before `fail`, so only the operator can give it a new key.
+    const isNamedFailure = step.setback?.code === 'HF_FAIL_REQUESTED' && this.#isRepeated(entry)
     const isNew =
-      step.state === 'succeeded' || wasUndone(entry) || isDeclined(this.#run.journal, entry)
+      step.state === 'succeeded' ||
+      wasUndone(entry) ||
+      isDeclined(this.#run.journal, entry) ||
+      isNamedFailure
     if (!isNew && !isTimerEntry(entry)) return this.#retry(entry, false)
     this.#renew(entry)
     this.#report(
