@@ -13,8 +13,8 @@ import type { PendingEvent } from '../../../packages/holdfast/src/features/workf
 import {
   isTransactional,
   type Next,
-  plan,
-} from '../../../packages/holdfast/src/features/workflows/planner.ts'
+} from '../../../packages/holdfast/src/features/workflows/plan.ts'
+import { plan } from '../../../packages/holdfast/src/features/workflows/planner.ts'
 import {
   Replay,
   type ReplaySource,

@@ -22,132 +22,35 @@
  *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { TRANSACTION_MS } from '../jobs/index.ts'
-import { assert, type Code } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/index.ts'
 import { toDueTime } from '../../base/time/index.ts'
 import { devHooks } from '../../base/world/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
-import type { EdgeOperation } from '../../model/index.ts'
-import type { SerializedWork } from '../../model/serialization/index.ts'
-import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { AttemptPlanner } from './attempt-planner.ts'
+import type { Journal } from './journal.ts'
 import { Losers, paidLoserError } from './losers.ts'
-import { type Action, halt, stateAfter, withAttempts } from './outcomes.ts'
+import { halt, stateAfter } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
 import type { PendingEvent } from './pending-events.ts'
-import { Replay, type ReplaySource } from './replay.ts'
+import type { Circumstances, Next, Plan } from './plan.ts'
+import { Replay } from './replay.ts'
+import { isTimer, type Request, type TimerRequest } from './requests.ts'
 import {
-  type CallRequest,
-  type FunctionRequest,
-  isTimer,
-  type Request,
-  type TimerRequest,
-} from './requests.ts'
-import {
-  type Attempts,
   type Entry,
   hasEnded,
   isInFlight,
   isUnknownPivot,
-  mayHaveEffect,
   needsOutcome,
   NEW_TASK,
   savedOutputOf,
-  type StepIdentity,
   type StoredFailure,
   taskOf,
 } from './states.ts'
 import { stepKeysOf } from './tree.ts'
-import {
-  decodeResult,
-  describeProblem,
-  encodeInput,
-  encodeResult,
-  workflowValues,
-} from './values.ts'
+import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
 
-/** The events and the cancellation that have been sent to a run. */
-export interface Inbox {
-  /**
-   * Counts the run's events, cancellations and ended children. A save compares it with the stored count, and
-   * so notices one that has arrived after the inbox was read (S3 in `store.ts`).
-   */
-  readonly wakes: number
-  readonly cancelReason: string | null
-  readonly events: readonly PendingEvent[]
-}
-
-/** What the planner needs to know besides the journal. */
-export interface Circumstances {
-  readonly source: ReplaySource
-  readonly inbox: Inbox
-  readonly startedAtMs: number
-  /**
-   * Bounds on the database's current time. A timer starts at `latestMs` and is compared with `earliestMs`, so
-   * it cannot end early.
-   */
-  readonly now: { readonly earliestMs: number; readonly latestMs: number }
-  /**
-   * True if the plan may start steps. It is false when the worker is about to release the run, because the
-   * journal would then record calls as sent that this worker never sends.
-   */
-  readonly mayStart: boolean
-  /**
-   * True if the plan is saved in the transaction of a step. Such a plan lets no wait time out. An event that
-   * arrived meanwhile would make the save fail (`dependsOnEvents`), and so roll back the step.
-   */
-  readonly isInTransaction: boolean
-  /** True for a child whose parent may compensate it after it has completed. */
-  readonly mayBeUndone: boolean
-  /** The keys of waiting steps whose children are known to have no news, as of `inbox`. */
-  readonly quietSteps?: ReadonlySet<string>
-  /** If the pivot of a descendant has kept the run from failing, the time at which to propose that again. */
-  readonly proposeAtMs?: number | undefined
-}
-
-/** What becomes of the run when the journal is saved. */
-export type Next =
-  /** With `continue`, the worker keeps the run and runs its steps. With `suspend`, it releases the run to wait. */
-  | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
-  /** The run has work that is due, but returns to the queue first. */
-  | { readonly kind: 'yield' }
-  /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
-  | {
-      readonly kind: 'park'
-      readonly reason: string
-      readonly code?: Code | undefined
-      readonly needsOperator: boolean
-    }
-  | { readonly kind: 'finish'; readonly result: string }
-  | { readonly kind: 'again'; readonly input: SerializedWork; readonly wakeAtMs: number }
-
-/** The result of planning. */
-export interface Plan {
-  readonly next: Next
-  /** The execution of the function that matches the planned journal. The next plan continues it. */
-  readonly replay: Replay
-  /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
-  readonly actions: readonly Action[]
-  /**
-   * True if the plan lets the run time out, or lets anything overtake an open wait. It must then not be saved
-   * if an event has arrived meanwhile.
-   */
-  readonly dependsOnEvents: boolean
-  /** True if the run's timeout has passed while steps were left. */
-  readonly isOverdue: boolean
-  /** Why a run with descendants should fail. The worker decides that in a transaction which cancels them (P4). */
-  readonly proposal: StoredFailure | undefined
-}
-
-const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
-
-/** The share of a key's retention in which attempts may start. The rest is for the last attempt to arrive. */
-const KEY_RETENTION_RATIO = 0.98
-
-const KEY_EXPIRED =
-  'it may have taken effect, and its receiver may no longer retain the idempotency key. Find out what has happened'
 
 /**
  * Advances the journal as far as possible without I/O. `replay` must match the journal. Planning advances it
@@ -160,11 +63,6 @@ export async function plan(
 ): Promise<Plan> {
   const current = journal.isRewound ? await Replay.of(circumstances.source, journal) : replay
   return new Planner(journal, current, circumstances).plan()
-}
-
-/** True if an action runs in a transaction, which also saves the journal. */
-export function isTransactional({ request }: Pick<Action, 'request'>): boolean {
-  return request.kind !== 'step' && request.kind !== 'call'
 }
 
 /** Returns what two executions of a deterministic function must agree on: the open steps, and how it has ended. */
@@ -203,12 +101,12 @@ function endOf({ step }: Entry): number {
 class Planner {
   readonly #journal: Journal
   readonly #circumstances: Circumstances
-  #replay: Replay
-  #actions: Action[] = []
-  /** The earliest future time that `#isDue` was asked about. */
+  replay: Replay
+  readonly #attempts: AttemptPlanner
+  /** The earliest future time that `isDue` was asked about. */
   #wakeAtMs = Infinity
   /** True if something is due now, whether or not this plan can start it. */
-  #hasDueWork = false
+  hasDueWork = false
   #dependsOnEvents = false
   #isOverdue = false
   /** Why the run fails, or would fail if it had no descendants. Nothing goes forward once it is set. */
@@ -223,36 +121,39 @@ class Planner {
 
   constructor(journal: Journal, replay: Replay, circumstances: Circumstances) {
     this.#journal = journal
-    this.#replay = replay
+    this.replay = replay
     this.#circumstances = circumstances
+    this.#attempts = new AttemptPlanner(journal, circumstances, this)
   }
 
   async plan(): Promise<Plan> {
     const journal = this.#journal
     let end: Next | undefined
     try {
-      if (this.#replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
-      if (this.#replay.misfit === undefined && journal.failure)
+      if (this.replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
+      if (this.replay.misfit === undefined && journal.failure)
         end = await this.#backward(journal.failure)
     } catch (error) {
-      this.#replay.reportMistake(describeProblem(error))
+      this.replay.reportMistake(describeProblem(error))
       end = this.#parkForMistake()
     }
-    if (this.#replay.misfit !== undefined) end = this.#parkForMistake()
+    if (this.replay.misfit !== undefined) end = this.#parkForMistake()
     else this.#noteSteps()
-    this.#replay.recordValues(journal)
+    this.replay.recordValues(journal)
     const proposal = this.#propose()
     const hasTimedOut =
       journal.failure?.reason === 'timeout' &&
       journal.notices.some(({ change }) => change === 'compensating')
     const isBusy =
-      this.#actions.length > 0 || proposal !== undefined || journal.entries.some(isInFlight)
+      this.#attempts.actions.length > 0 ||
+      proposal !== undefined ||
+      journal.entries.some(isInFlight)
     const wakeAtMs = this.#wakeAtMs
-    const idle: Next = this.#hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
+    const idle: Next = this.hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
     return {
       next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
-      replay: this.#replay,
-      actions: this.#actions,
+      replay: this.replay,
+      actions: this.#attempts.actions,
       dependsOnEvents: this.#dependsOnEvents || hasTimedOut,
       isOverdue: this.#isOverdue,
       proposal,
@@ -262,9 +163,9 @@ class Planner {
   #propose(): StoredFailure | undefined {
     const { proposeAtMs = 0, now, mayStart } = this.#circumstances
     if (this.#failure === undefined || this.#isFailed) return undefined
-    this.#hasDueWork = proposeAtMs <= now.earliestMs
-    this.#wakeAtMs = this.#hasDueWork ? Infinity : proposeAtMs
-    return this.#hasDueWork && mayStart ? this.#failure : undefined
+    this.hasDueWork = proposeAtMs <= now.earliestMs
+    this.#wakeAtMs = this.hasDueWork ? Infinity : proposeAtMs
+    return this.hasDueWork && mayStart ? this.#failure : undefined
   }
 
   /**
@@ -288,7 +189,7 @@ class Planner {
 
   /** The open steps that the run still needs (P9). */
   get #open(): readonly Request[] {
-    const { open, ending } = this.#replay
+    const { open, ending } = this.replay
     if (ending === undefined) return open
     return open.filter((request) => {
       if (isTimer(request)) return this.#needed.has(request.name)
@@ -312,14 +213,14 @@ class Planner {
    * Returns true if a time has come, and is not after the run's timeout (P7). Otherwise it also makes the run
    * wake up by that time.
    */
-  #isDue(atMs: number): boolean {
+  isDue(atMs: number): boolean {
     if (atMs <= Math.min(this.#circumstances.now.earliestMs, this.#timeoutAtMs)) return true
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
     return false
   }
 
   #parkForMistake(): Next {
-    const { misfit, problem = '' } = this.#replay
+    const { misfit, problem = '' } = this.replay
     const reason = misfit === undefined ? problem : CANNOT_CONTINUE + misfit
     return { kind: 'park', reason, needsOperator: this.#hasDiverged }
   }
@@ -329,7 +230,7 @@ class Planner {
     const all = this.#journal.failing.filter(
       ({ entry }) =>
         taskOf(entry).state === 'halted' &&
-        (this.#isFailed || this.#replay.requests.has(entry.name)),
+        (this.#isFailed || this.replay.requests.has(entry.name)),
     )
     // A retry of the run repeats every halted step, so the operator must see one that may have taken effect.
     const halted = all.find(({ setback }) => setback.code === 'HF_OUTCOME_UNKNOWN') ?? all[0]
@@ -351,25 +252,26 @@ class Planner {
     if ((timeoutMs ?? Infinity) > (journal.header.timeoutMs ?? Infinity))
       journal.setHeader({ timeoutMs })
     const { events } = this.#circumstances.inbox
-    if (events.length > 0) await this.#replay.checkEvents(events, journal)
-    this.#replay.recordValues(journal)
+    if (events.length > 0) await this.replay.checkEvents(events, journal)
+    this.replay.recordValues(journal)
     this.#recordChanges()
     do await this.#decideFailure()
     while (
       this.#failure === undefined &&
-      this.#replay.problem === undefined &&
+      this.replay.problem === undefined &&
       (await this.#deliverNext())
     )
     if (this.#failure !== undefined) return undefined
-    if (this.#replay.problem !== undefined) return this.#parkForMistake()
+    if (this.replay.problem !== undefined) return this.#parkForMistake()
     const parked = this.#parkForOperator()
     if (parked !== undefined) return parked
     const open = this.#open
-    const hasStepsLeft = this.#replay.ending === undefined || open.length > 0
-    if (hasStepsLeft && this.#isDue(this.#timeoutAtMs)) return this.#timeOut()
+    const hasStepsLeft = this.replay.ending === undefined || open.length > 0
+    if (hasStepsLeft && this.isDue(this.#timeoutAtMs)) return this.#timeOut()
     const unwanted = this.#findUnwanted()
     const steps = open.filter((each) => !isTimer(each))
-    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) await this.#undo(unwanted)
+    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot))
+      await this.#attempts.undo(unwanted)
     else if (!hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
     else
       for (const request of this.#withoutDetours(
@@ -390,8 +292,11 @@ class Planner {
         (each) =>
           each.step.state === 'failed' &&
           each.delivery.state === 'delivered' &&
-          this.#needsUndo(each),
-      ) ?? entries.findLast((each) => each.delivery.state === 'dropped' && this.#needsUndo(each))
+          this.#attempts.needsUndo(each),
+      ) ??
+      entries.findLast(
+        (each) => each.delivery.state === 'dropped' && this.#attempts.needsUndo(each),
+      )
     )
   }
 
@@ -416,12 +321,12 @@ class Planner {
       const error = `\`abort('${step.failure.code}')\` was called after the pivot, where nothing can be undone`
       halt(journal, entry, now.earliestMs, `${error}. Return \`fail\` instead, and catch that`)
     }
-    const { ending, problem } = this.#replay
+    const { ending, problem } = this.replay
     const failure = this.#failureOfFunction()
     if (state === 'committed') {
       if (ending?.kind === 'failed') await this.#reopenUncaught(ending.step)
       else if (failure !== undefined)
-        this.#replay.reportMistake(
+        this.replay.reportMistake(
           `${failure.message}. That is after the pivot, so nothing can be undone. ` +
             'Handle it in the function, and deploy',
         )
@@ -431,7 +336,7 @@ class Planner {
   }
 
   #failureOfFunction(): StoredFailure | undefined {
-    const { ending } = this.#replay
+    const { ending } = this.replay
     if (ending?.kind === 'aborted')
       return {
         reason: 'aborted',
@@ -449,7 +354,7 @@ class Planner {
   }
 
   get #losers(): Losers {
-    return new Losers(this.#circumstances.source, this.#journal, this.#replay)
+    return new Losers(this.#circumstances.source, this.#journal, this.replay)
   }
 
   /**
@@ -458,7 +363,7 @@ class Planner {
    */
   async #dropLosers(): Promise<void> {
     const journal = this.#journal
-    const { open, ending } = this.#replay
+    const { open, ending } = this.replay
     if (ending !== undefined && open.length > 0) this.#needed = await this.#losers.findNeeded()
     for (const request of open.filter((each) => !isTimer(each))) {
       const entry = journal.get(request.name)
@@ -468,7 +373,7 @@ class Planner {
         (!isLost && entry?.undo !== undefined)
       )
         continue
-      journal.set(entry ?? this.#create(request), {
+      journal.set(entry ?? this.#attempts.create(request), {
         delivery: { state: isLost ? 'dropped' : 'pending' },
       })
     }
@@ -477,7 +382,7 @@ class Planner {
   /** Returns the step whose outcome the function receives next. It ends a sleep or a wait if that comes first. */
   async #findNextOutcome(): Promise<Entry | undefined> {
     const journal = this.#journal
-    const { open } = this.#replay
+    const { open } = this.replay
     for (const request of open) if (request.kind === 'wait') await this.#matchKeptEvent(request)
     const entries = open.flatMap(({ name }) => journal.get(name) ?? [])
     // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
@@ -495,7 +400,11 @@ class Planner {
       .filter(({ name }) => !hasEnded(journal.get(name)?.step))
     for (const request of timers) this.#beginTimer(request)
     // A child may have ended in time, although this worker is late (P7).
-    if (timers.length === 0 || isHeld || entries.some((each) => this.#hasNewsOfChildren(each)))
+    if (
+      timers.length === 0 ||
+      isHeld ||
+      entries.some((each) => this.#attempts.hasNewsOfChildren(each))
+    )
       return ended
     if (ended === undefined) return this.#endFirstTimer(timers)
     if (ended.isPivot || ended.children !== undefined || ended.delivery.state === 'detached')
@@ -512,46 +421,36 @@ class Planner {
     const output = entry?.delivery.state === 'detached' && savedOutputOf(entry)
     if (!output || request.match === undefined) return
     const event: PendingEvent = { ...JSON.parse(output), number: 0, receivedAtMs: 0 }
-    if (!(await this.#replay.events.find(request, [event], Infinity)))
-      this.#journal.set(this.#create(request))
-  }
-
-  /** True if a step has to look at its children, because one may have ended. */
-  #hasNewsOfChildren(entry: Entry): boolean {
-    const { inbox, quietSteps } = this.#circumstances
-    const task = taskOf(entry)
-    return (
-      task.state === 'waiting' &&
-      task.seenWakes !== inbox.wakes &&
-      !quietSteps?.has(entry.children?.key ?? '')
-    )
+    if (!(await this.replay.events.find(request, [event], Infinity)))
+      this.#journal.set(this.#attempts.create(request))
   }
 
   /** Gives the function one more outcome. Returns false if there is none. */
   async #deliverNext(): Promise<boolean> {
     const journal = this.#journal
-    const { ending } = this.#replay
+    const { ending } = this.replay
     if (ending?.kind === 'failed' || ending?.kind === 'aborted') return false
     await this.#dropLosers()
     const found = await this.#findNextOutcome()
     if (found === undefined) return false
     const entry = journal.deliver(found)
-    await this.#replay.deliver(entry)
-    this.#replay.recordValues(journal)
+    await this.replay.deliver(entry)
+    this.replay.recordValues(journal)
     // A detached step that the function has just missed can change the decision of a `since` (`since.ts`).
-    const { decisions, unreachedCount, problem } = this.#replay
+    const { decisions, unreachedCount, problem } = this.replay
     if (decisions.size > 0 && unreachedCount > 0 && problem === undefined)
-      this.#replay = await Replay.of(this.#circumstances.source, journal)
+      this.replay = await Replay.of(this.#circumstances.source, journal)
     this.#recordChanges()
-    if (this.#replay.problem === undefined && devHooks.replaysEachStep?.() === true)
+    if (this.replay.problem === undefined && devHooks.replaysEachStep?.() === true)
       await this.#continueFromReplay(entry)
     return true
   }
 
   /** Adds an entry for each `w.since` that has returned true, so that it also does in every replay. */
   #recordChanges(): void {
-    for (const name of this.#replay.changes)
-      if (!this.#journal.get(name)) this.#journal.set(this.#create({ name, kind: 'since' }))
+    for (const name of this.replay.changes)
+      if (!this.#journal.get(name))
+        this.#journal.set(this.#attempts.create({ name, kind: 'since' }))
   }
 
   /**
@@ -585,7 +484,7 @@ class Planner {
     const cause = later.length > 0 ? `${later.join(', ')} ran after it failed. ` : ''
     if (later.length === 0 && setback !== undefined) journal.move(entry, stateAfter(setback))
     else halt(journal, entry, now.earliestMs, toStoredText(cause + step.failure.message))
-    this.#replay = await Replay.of(source, journal)
+    this.replay = await Replay.of(source, journal)
   }
 
   /**
@@ -594,13 +493,13 @@ class Planner {
    * fails on its first run.
    */
   async #continueFromReplay({ name }: Entry): Promise<void> {
-    const live = this.#replay
+    const live = this.replay
     const replay = await Replay.of(this.#circumstances.source, this.#journal)
     const [work, again] = [workOf(live, name), workOf(replay, name)]
     const variable = work && again && devHooks.findChangedVariable?.(work, again)
     const isSame = replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))
     if (isSame && variable === undefined) {
-      this.#replay = replay
+      this.replay = replay
       return
     }
     this.#hasDiverged = true
@@ -628,9 +527,9 @@ class Planner {
       const { dueAtMs } = entry.step
       const event = await this.#findEvent(request, Math.min(dueAtMs, untilMs))
       if (event === undefined && untilMs < Infinity) continue
-      if (event === undefined ? !this.#isDue(dueAtMs) : !this.#replay.isAwaited(name)) continue
+      if (event === undefined ? !this.isDue(dueAtMs) : !this.replay.isAwaited(name)) continue
       if (event === undefined && hasWait && this.#circumstances.isInTransaction)
-        this.#hasDueWork = true
+        this.hasDueWork = true
       else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
     }
     const lost = namesOf(
@@ -658,10 +557,10 @@ class Planner {
   #beginTimer(request: TimerRequest): void {
     if (this.#journal.get(request.name)?.step.state === 'sleeping') return
     const { now } = this.#circumstances
-    const { inMs = 0, atMs } = this.#checked(request, () =>
+    const { inMs = 0, atMs } = this.#attempts.checked(request, () =>
       toDueTime(request.until, workflowValues.invalidValue),
     )
-    const entry = this.#journal.move(this.#create(request), {
+    const entry = this.#journal.move(this.#attempts.create(request), {
       state: 'sleeping',
       dueAtMs: atMs ?? now.latestMs + inMs,
     })
@@ -677,12 +576,12 @@ class Planner {
     const events = this.#circumstances.inbox.events.filter(
       ({ number }) => !takenEvents.includes(number),
     )
-    return this.#replay.events.find(request, events, Math.min(dueAtMs, this.#timeoutAtMs))
+    return this.replay.events.find(request, events, Math.min(dueAtMs, this.#timeoutAtMs))
   }
 
   /** Finishes the run, or begins its next cycle, after the function and its steps have ended. */
   async #end(): Promise<Next> {
-    const { ending } = this.#replay
+    const { ending } = this.replay
     await this.#losers.assertAwaited()
     if (ending?.kind === 'returned')
       return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
@@ -704,7 +603,7 @@ class Planner {
     if (!this.#circumstances.mayBeUndone || phase.state === 'committed' || header.hasEarlierPivot)
       return
     const standing = entries.find(
-      (each) => this.#needsUndo(each) && each.children?.mayUndo !== false,
+      (each) => this.#attempts.needsUndo(each) && each.children?.mayUndo !== false,
     )
     if (standing !== undefined)
       throw workflowValues.invalidValue(
@@ -739,7 +638,7 @@ class Planner {
     const others = steps.filter((each) => !pivots.includes(each))
     if (pivots.length === 0 || (state === 'reversible' && journal.entries.some(isInFlight)))
       return others
-    const losers = await this.#losers.among(this.#replay.open)
+    const losers = await this.#losers.among(this.replay.open)
     const lost = namesOf(losers)
     const wanted = pivots.filter(({ name }) => !lost.includes(name))
     if (wanted.length === 0) return others
@@ -764,7 +663,7 @@ class Planner {
    */
   #cancelRival(request: Request): void {
     const { name, isPivot } = request
-    const entry = this.#journal.get(name) ?? this.#create(request)
+    const entry = this.#journal.get(name) ?? this.#attempts.create(request)
     if (isPivot || entry.children?.pivot !== undefined) return
     const message = `Step '${name}' had lost a race, and was canceled before a pivot started`
     const failure = { reason: 'failed', step: name, code: 'canceled', message } as const
@@ -773,7 +672,7 @@ class Planner {
       failure,
       endedAtMs: this.#circumstances.now.earliestMs,
     })
-    this.#hasDueWork = true
+    this.hasDueWork = true
   }
 
   /**
@@ -784,7 +683,7 @@ class Planner {
     const journal = this.#journal
     const expected = journal.entries.find(
       ({ name, delivery }) =>
-        delivery.state === 'detached' && delivery.isExpected && !this.#replay.requests.has(name),
+        delivery.state === 'detached' && delivery.isExpected && !this.replay.requests.has(name),
     )
     if (expected === undefined || steps.length === 0) return steps
     const known = steps.filter(({ name }) => journal.get(name) !== undefined)
@@ -796,179 +695,17 @@ class Planner {
     )
   }
 
-  /** Plans the next attempt of a step, if one may start now. */
+  /** Plans a step. An open wait can stand for a hold, so it sees every accepted event before a pivot starts. */
   async #start(request: Request): Promise<void> {
-    const known = this.#journal.get(request.name)
-    if ((known !== undefined && !needsOutcome(known)) || !this.#mayAttempt(request, known)) return
-    // An open wait can stand for a hold, so it sees every event that has been accepted before a pivot starts.
-    if (
-      request.isPivot &&
-      request.kind !== 'transaction' &&
-      this.#open.some(({ kind }) => kind === 'wait')
-    ) {
-      if (this.#circumstances.isInTransaction) return
-      this.#dependsOnEvents = true
+    const { isPivot, kind } = request
+    const isGuarded =
+      isPivot && kind !== 'transaction' && this.#open.some((each) => each.kind === 'wait')
+    if (isGuarded && this.#circumstances.isInTransaction) {
+      this.hasDueWork = true
+      return
     }
-    let entry = known ?? this.#create(request)
-    // The entry is fixed once the step may have had an effect, or was refused. Until then it is rebuilt for
-    // each attempt, so that a corrected release can still change the step.
-    if (known?.step.effect === 'none') {
-      const { step, generation, children } = known
-      // A step that a repair has reopened begins now.
-      const startedAtMs =
-        step.state === 'ready' ? this.#circumstances.now.earliestMs : known.startedAtMs
-      entry = { ...this.#create(request), step, generation, startedAtMs, children }
-    }
-    let sent: Partial<Attempts> | undefined = {}
-    if (request.kind === 'call')
-      sent = await this.#prepareCall(
-        request,
-        entry,
-        entry.step,
-        request.operation,
-        () => request.input,
-      )
-    if (request.kind === 'step') sent = this.#prepareStep(request, entry)
-    if (sent !== undefined)
-      this.#add({ request, entry: withAttempts(entry, sent), isCompensation: false })
-  }
-
-  /** Returns true if this plan can start an attempt of a step or of its compensation. */
-  #mayAttempt(request: Request, entry: Entry | undefined): boolean {
-    const { mayStart } = this.#circumstances
-    const task = entry === undefined ? NEW_TASK : taskOf(entry)
-    const isDue =
-      task.state === 'ready' ||
-      (task.state === 'retrying' && this.#isDue(task.setback.retryAtMs)) ||
-      (entry !== undefined && this.#hasNewsOfChildren(entry))
-    this.#hasDueWork ||= isDue
-    return (
-      isDue && mayStart && !(isTransactional({ request }) && this.#actions.some(isTransactional))
-    )
-  }
-
-  /** Returns what has to be recorded before the function of a step or its compensation runs, like `#prepareCall`. */
-  #prepareStep({ keyRetentionMs }: FunctionRequest, entry: Entry): Partial<Attempts> | undefined {
-    const times =
-      keyRetentionMs === undefined ? {} : this.#useKey(entry, taskOf(entry), keyRetentionMs)
-    return times && { ...times, effect: 'possible' }
-  }
-
-  /** Returns what has to be recorded before a call is sent (P2), or `undefined` if it must not be sent. */
-  async #prepareCall(
-    request: CallRequest,
-    entry: Entry,
-    earlier: Attempts,
-    { operation }: EdgeOperation,
-    inputOf: () => unknown,
-  ): Promise<Partial<Attempts> | undefined> {
-    const times =
-      operation.kind === 'command' ? this.#useKey(entry, earlier, operation.retentionMs) : {}
-    if (earlier.effect !== 'none') return times
-    const serialized = await this.#checked(request, () =>
-      workflowValues.serializeCallInput(operation.input, inputOf(), 'its input'),
-    )
-    return { ...times, input: serialized.text ?? '' }
-  }
-
-  /**
-   * Returns when an idempotency key was first used, and when it expires. If it may have expired, another attempt could
-   * repeat the effect. It then halts the entry, and returns `undefined` (P10).
-   */
-  #useKey(entry: Entry, earlier: Attempts, retentionMs: number): Partial<Attempts> | undefined {
-    const { earliestMs, latestMs } = this.#circumstances.now
-    const isRepeated = earlier.effect === 'possible'
-    // A step that had no `keyRetention` has not recorded when it was sent.
-    const sentAtMs = isRepeated ? (earlier.sentAtMs ?? entry.startedAtMs) : earliestMs
-    const keyExpiresAtMs = sentAtMs + Math.floor(retentionMs * KEY_RETENTION_RATIO)
-    if (!isRepeated || latestMs < keyExpiresAtMs) return { sentAtMs, keyExpiresAtMs }
-    halt(
-      this.#journal,
-      withAttempts(entry, { keyExpiresAtMs }),
-      earliestMs,
-      KEY_EXPIRED,
-      'HF_OUTCOME_UNKNOWN',
-    )
-    return undefined
-  }
-
-  /**
-   * Adds an attempt to the plan, and records it as in flight. A transaction needs no such record, because its
-   * effects commit together with its outcome.
-   */
-  #add(action: Action): void {
-    const journal = this.#journal
-    const { request, entry, isCompensation } = action
-    if (isTransactional(action)) return void this.#actions.push(action)
-    const { outputEpoch = 0 } = journal.header
-    const hasStream = this.#circumstances.source.workflow.output !== undefined
-    if (hasStream && request.kind === 'step' && !isCompensation && journal.get(entry.name)) {
-      journal.restartedSteps.push(entry.name)
-      journal.setHeader({ outputEpoch: outputEpoch + 1 })
-    }
-    const startsOnlyOnce = request.kind === 'step' && request.retry.maxAttempts === 1
-    this.#actions.push({
-      ...action,
-      entry: journal.move(entry, { state: 'running', startsOnlyOnce }),
-    })
-  }
-
-  /** Returns a new entry, without adding it to the journal. @throws HF_WORKFLOW_INVALID if the journal is full. */
-  #create(request: StepIdentity): Entry {
-    const journal = this.#journal
-    const { name, kind, target, isPivot, compensation } = request
-    const chars = journal.entries.reduce(
-      (sum, each) => sum + (each.step.input?.length ?? 0) + (savedOutputOf(each)?.length ?? 0),
-      0,
-    )
-    const isFull = journal.size >= JOURNAL.entriesMax || chars > JOURNAL.charsMax
-    if (isFull && journal.get(name) === undefined && name !== ON_COMPENSATED)
-      throw workflowValues.invalidValue(
-        `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. ` +
-          'Use `w.fanOut` for many items, or `w.again` to repeat',
-      )
-    const startedAtMs = this.#circumstances.now.earliestMs
-    return {
-      name,
-      kind,
-      target,
-      isPivot,
-      compensation,
-      position: journal.nextPosition,
-      startedAtMs,
-      generation: 0,
-      step: NEW_TASK,
-      delivery: { state: 'pending' },
-    }
-  }
-
-  /** Runs `work`, and adds the name of the step to its error. `plan` reports that error as a mistake. */
-  #checked<T>({ name }: Request, work: () => T): T {
-    const rethrow = (cause: unknown): never => {
-      throw workflowValues.invalidValue(`Step '${name}': ${describeProblem(cause)}`, cause)
-    }
-    try {
-      const value = work()
-      // The new promise has the type of the one that it replaces.
-      return value instanceof Promise ? (value.catch(rethrow) as T) : value
-    } catch (cause) {
-      return rethrow(cause)
-    }
-  }
-
-  /** True if a step has a compensation that still has to run (P3, P6). */
-  #needsUndo(entry: Entry): boolean {
-    const request = this.#replay.requests.get(entry.name)
-    const { step, undo, children } = entry
-    if (request?.compensation === undefined) return false
-    if (undo !== undefined) return !hasEnded(undo)
-    if (children?.pivot !== undefined && !this.#isFailed) return false
-    if (request.kind !== 'call') return mayHaveEffect(entry)
-    if (request.compensate?.input === undefined)
-      return mayHaveEffect(entry) || step.effect === 'refused'
-    // This compensation needs the call's output, so `#undo` repeats a call whose outcome is unknown. If an
-    // operator has recorded that the call failed, repeating it would overrule that decision.
-    return mayHaveEffect(entry) && !(step.state === 'failed' && step.isAssumed)
+    this.#dependsOnEvents ||= isGuarded === true
+    await this.#attempts.start(request)
   }
 
   /**
@@ -978,94 +715,16 @@ class Planner {
   async #backward(failure: StoredFailure): Promise<Next | undefined> {
     const { entries } = this.#journal
     this.#wakeAtMs = Infinity
-    this.#hasDueWork = false
+    this.hasDueWork = false
     if (entries.some(isInFlight)) return undefined
     const [last] = entries
-      .filter((each) => this.#needsUndo(each))
+      .filter((each) => this.#attempts.needsUndo(each))
       .toSorted((one, other) => other.position - one.position)
-    if (last !== undefined) await this.#undo(last)
-    else if (!this.#startOnCompensated(failure)) {
+    if (last !== undefined) await this.#attempts.undo(last)
+    else if (!this.#attempts.startOnCompensated(failure)) {
       this.#journal.end(failure)
       return { kind: 'finish', result: '' }
     }
     return this.#parkForOperator()
-  }
-
-  /**
-   * Plans `onCompensated` as a transaction. Returns false if it has already run, or the workflow has none. It stands
-   * for the whole run, so it does not run either if an earlier cycle has passed a pivot (P4).
-   */
-  #startOnCompensated(failure: StoredFailure): boolean {
-    const { source } = this.#circumstances
-    const { onCompensated, job } = source.workflow
-    const known = this.#journal.get(ON_COMPENSATED)
-    if (
-      onCompensated === undefined ||
-      this.#journal.header.hasEarlierPivot ||
-      hasEnded(known?.step)
-    )
-      return false
-    const work = async (context: object): Promise<void> => {
-      const own = {
-        id: unqualifyId(source.runId),
-        input: await this.#replay.readInput(),
-        failure: { ...failure, data: decodeResult(failure.data) },
-      }
-      // The function was declared for this workflow's input, contract and database.
-      await onCompensated({ ...context, ...own } as never)
-    }
-    const request = {
-      name: ON_COMPENSATED,
-      kind: 'transaction',
-      work,
-      retry: job.retry,
-      timeoutMs: TRANSACTION_MS.default,
-    } as const
-    if (this.#mayAttempt(request, known))
-      this.#add({ request, entry: known ?? this.#create(request), isCompensation: false })
-    return true
-  }
-
-  /** Plans the next attempt to compensate a step, if one may start now. */
-  async #undo(before: Entry): Promise<void> {
-    const request = this.#replay.requests.get(before.name)
-    assert(request !== undefined, 'a release that fits has reached every entry')
-    if (isInFlight(before)) return
-    const entry = before.undo === undefined ? this.#beginUndo(before) : before
-    if (!this.#mayAttempt(request, entry)) return
-    const hasOutput = savedOutputOf(entry) !== undefined && entry.children === undefined
-    const output = hasOutput
-      ? await this.#checked(request, () => this.#replay.outputOf(entry))
-      : undefined
-    if (request.kind !== 'call' || request.compensate === undefined) {
-      const sent = request.kind === 'step' ? this.#prepareStep(request, entry) : {}
-      if (sent !== undefined)
-        this.#add({ request, entry: withAttempts(entry, sent), isCompensation: true, output })
-      return
-    }
-    const { call, input } = request.compensate
-    // A compensation that the callee declares has no `input`. It finds the call by its idempotency key, so it
-    // can be sent whatever became of the call. Any other compensation cannot stop a call that arrives late.
-    // If the outcome is unknown, the call itself is therefore repeated first.
-    if (input === undefined || !hasOutput) {
-      if (
-        await this.#prepareCall(request, entry, entry.step, request.operation, () => request.input)
-      )
-        this.#add({ request, entry, isCompensation: input === undefined })
-      return
-    }
-    // The function was declared for this operation's output.
-    const sent = await this.#prepareCall(request, entry, taskOf(entry), call, () =>
-      input({ output } as never),
-    )
-    if (sent !== undefined)
-      this.#add({ request, entry: withAttempts(entry, sent), isCompensation: true })
-  }
-
-  #beginUndo(entry: Entry): Entry {
-    const stopped = hasEnded(entry.step)
-      ? entry
-      : this.#journal.move(entry, { state: 'stopped', setback: undefined })
-    return this.#journal.set(stopped, { undo: NEW_TASK })
   }
 }

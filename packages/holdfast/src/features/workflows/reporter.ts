@@ -21,7 +21,7 @@ import type { AttemptOptions } from '../jobs/index.ts'
 import type { Journal, Notice } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { isRecentMisfit } from './parking.ts'
-import type { Plan } from './planner.ts'
+import type { Plan } from './plan.ts'
 import { workflowValues } from './values.ts'
 
 const { invalidValue } = workflowValues

@@ -24,7 +24,7 @@ import type { Job } from '../../model/index.ts'
 import { updateHeldSql } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { pendingEventsSql } from './pending-events.ts'
-import type { Inbox, Next } from './planner.ts'
+import type { Inbox, Next } from './plan.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
 
