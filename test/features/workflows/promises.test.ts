@@ -102,6 +102,18 @@ test('L1: the loser of a race is compensated even if it succeeds before the func
   assert.deepEqual(await run.succeed(), ['a', 'b', 'capture', 'undo b'])
 })
 
+test("P7: a loser's compensation is retried after the timeout of a run whose function has returned", async () => {
+  const run = await begin((w) => Promise.race([send(w, 'a'), reserve(w, 'b')]))
+  await run.end('ok', 'ok')
+  run.nowMs = 24 * HOUR_MS
+  await run.completeWith('unknown')
+
+  assert.deepEqual(
+    [await run.succeed(), run.isFinished, run.failure],
+    [['undo b'], true, undefined],
+  )
+})
+
 test('L3: a failed Promise.all lets a helper that has debited go on to pay', async () => {
   const run = await begin(async (w) => {
     const payOut = async (id: string): Promise<void> => {

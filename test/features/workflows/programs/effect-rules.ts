@@ -178,7 +178,12 @@ export const EFFECT_RULES: Rules = {
       )
       if (sides.length > 1) yield `both sides of ${path} stand`
       const values = ledger.notes('reached', path).map(({ value }) => value)
-      if (values[0]?.startsWith('false') === true && !values.includes('false in release 1'))
+      // A replay that does not fit can reach the line too, but it tries both values.
+      if (
+        values.length > 0 &&
+        values.every((each) => each.startsWith('false')) &&
+        !values.includes('false in release 1')
+      )
         yield `${path} is false for a new run`
     }
   },

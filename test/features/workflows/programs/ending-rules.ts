@@ -3,7 +3,7 @@
  */
 import { directStepOf } from './interpreter.ts'
 import type { Ledger, Rules } from './ledger.ts'
-import { isWithin, parentOf, runOf, SECONDS } from './program.ts'
+import { flatten, isWithin, parentOf, runOf, SECONDS } from './program.ts'
 
 const lastCycleOf = (ledger: Ledger, run: string): string => `${run}/${ledger.cycleOf(run)}`
 
@@ -16,8 +16,13 @@ function hasMistake(ledger: Ledger, run: string): boolean {
   const isDeferred = [...ledger.statements.values()].some(
     (each) => each.kind === 'later' && each.step === ledger.statements.get(step),
   )
-  if ((isDeferred || ledger.payouts(step).length > 0) && ledger.received(step, /./) === undefined)
-    return true
+  const isRacing = [...ledger.statements.values()].some(
+    (each) =>
+      (each.kind === 'race' || each.kind === 'any') &&
+      flatten([each]).some((inner) => inner === ledger.statements.get(step)),
+  )
+  if (isDeferred && ledger.received(step, /./) === undefined) return true
+  if (isRacing && ledger.payouts(step).length > 0) return true
   const aborts = ledger
     .notes('reached')
     .some(({ path }) => isWithin(path, run) && ledger.statements.get(path)?.kind === 'abort')

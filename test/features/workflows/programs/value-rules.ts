@@ -143,9 +143,11 @@ export const VALUE_RULES: Rules = {
       if (ending === undefined) continue
       const left = ending.leftOver.filter((each) => each === event).length
       const takers = listTakers(evidence, run, event)
-      // A run that has not completed may have taken an event without acting on it.
-      const possible =
-        ending.status === 'completed' ? takers : listTakers(ledger.notes('received'), run, event)
+      // A run may have taken an event without acting on it, if it has then gone back.
+      const unconfirmed = ledger
+        .notes('received')
+        .filter(({ number }) => ending.status !== 'completed' || number < ledger.revivedAt)
+      const possible = [...takers, ...listTakers(unconfirmed, run, event)]
       if (left + takers.length > 1) yield `${event} of ${run} counts ${left + takers.length} times`
       if (left + possible.length === 0 && !value.endsWith('too-late'))
         yield `${event} of ${run} is lost`

@@ -40,6 +40,7 @@ import {
   hasEnded,
   isInFlight,
   isUnknownPivot,
+  mayHaveEffect,
   needsOutcome,
   NEW_TASK,
   savedOutputOf,
@@ -198,6 +199,10 @@ class Planner {
     })
   }
 
+  get #hasStepsLeft(): boolean {
+    return this.replay.ending === undefined || this.#open.length > 0
+  }
+
   get #cycleStartMs(): number {
     return this.#journal.header.startedAtMs ?? this.#circumstances.startedAtMs
   }
@@ -205,7 +210,7 @@ class Planner {
   /** When the run times out, or `Infinity` if it no longer can. */
   get #timeoutAtMs(): number {
     const { timeoutMs = Infinity } = this.#journal.header
-    if (this.#journal.phase.state !== 'reversible') return Infinity
+    if (this.#journal.phase.state !== 'reversible' || !this.#hasStepsLeft) return Infinity
     return this.#cycleStartMs + timeoutMs
   }
 
@@ -265,14 +270,12 @@ class Planner {
     if (this.replay.problem !== undefined) return this.#parkForMistake()
     const parked = this.#parkForOperator()
     if (parked !== undefined) return parked
-    const open = this.#open
-    const hasStepsLeft = this.replay.ending === undefined || open.length > 0
-    if (hasStepsLeft && this.isDue(this.#timeoutAtMs)) return this.#timeOut()
+    if (this.isDue(this.#timeoutAtMs)) return this.#timeOut()
     const unwanted = this.#findUnwanted()
-    const steps = open.filter((each) => !isTimer(each))
+    const steps = this.#open.filter((each) => !isTimer(each))
     if (unwanted !== undefined && !journal.entries.some(isUnknownPivot))
       await this.#attempts.undo(unwanted)
-    else if (!hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
+    else if (!this.#hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
     else
       for (const request of this.#withoutDetours(
         await this.#startable(steps, unwanted !== undefined),
@@ -295,7 +298,9 @@ class Planner {
           this.#attempts.needsUndo(each),
       ) ??
       entries.findLast(
-        (each) => each.delivery.state === 'dropped' && this.#attempts.needsUndo(each),
+        (each) =>
+          (each.delivery.state === 'dropped' || each.undo !== undefined) &&
+          this.#attempts.needsUndo(each),
       )
     )
   }
@@ -384,7 +389,13 @@ class Planner {
     const journal = this.#journal
     const { open } = this.replay
     for (const request of open) if (request.kind === 'wait') await this.#matchKeptEvent(request)
-    const entries = open.flatMap(({ name }) => journal.get(name) ?? [])
+    const entries = open
+      .flatMap(({ name }) => journal.get(name) ?? [])
+      .map((each) =>
+        each.step.state === 'stopped' && hasEnded(each.undo) && each.delivery.state === 'pending'
+          ? this.#failAsCanceled(each)
+          : each,
+      )
     // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
     const isHeld = journal.entries.some(isUnknownPivot)
     const ended = await this.#losers.findDeliverable(
@@ -650,7 +661,7 @@ class Planner {
         (each.isPivot || ('workflow' in each && each.workflow !== undefined)) &&
         !hasEnded(journal.get(each.name)?.step),
     )
-    for (const request of mayPay) this.#cancelRival(request)
+    for (const request of mayPay) await this.#cancelRival(request)
     if (mayPay.length > 0) return others
     if (state === 'committed') return [...others, ...wanted]
     const first = wanted.find(({ name }) => journal.get(name) !== undefined) ?? wanted[0]
@@ -658,21 +669,26 @@ class Planner {
   }
 
   /**
-   * Fails a step whose child workflows have lost a race, so that they are stopped before another pivot starts (L4 in
-   * `losers.ts`). If their own pivot is in progress, the other one waits for its outcome instead.
+   * Stops the child workflows of a step that has lost a race, before another pivot starts (L4 in `losers.ts`). If
+   * their own pivot is in progress, the other one waits for its outcome instead.
    */
-  #cancelRival(request: Request): void {
-    const { name, isPivot } = request
-    const entry = this.#journal.get(name) ?? this.#attempts.create(request)
-    if (isPivot || entry.children?.pivot !== undefined) return
-    const message = `Step '${name}' had lost a race, and was canceled before a pivot started`
-    const failure = { reason: 'failed', step: name, code: 'canceled', message } as const
-    this.#journal.move(entry, {
-      state: 'failed',
-      failure,
-      endedAtMs: this.#circumstances.now.earliestMs,
-    })
+  async #cancelRival(request: Request): Promise<void> {
+    const entry = this.#journal.get(request.name) ?? this.#attempts.create(request)
+    if (request.isPivot || entry.children?.pivot !== undefined) return
+    if (mayHaveEffect(entry)) return this.#attempts.undo(entry)
+    this.#failAsCanceled(entry)
     this.hasDueWork = true
+  }
+
+  /** Gives such a step an outcome once its children can no longer pay, in case the function awaits it after all. */
+  #failAsCanceled(entry: Entry): Entry {
+    const message = `Step '${entry.name}' had lost a race, and was canceled before a pivot started`
+    const failure = { reason: 'failed', step: entry.name, code: 'canceled', message } as const
+    return this.#journal.move(
+      entry,
+      { state: 'failed', failure, endedAtMs: this.#circumstances.now.earliestMs },
+      'step',
+    )
   }
 
   /**

@@ -93,7 +93,7 @@ export const TRANSITIONS: {
     retrying: ['running', 'stopped', ...AFTER_ATTEMPT],
     halted: ['ready', 'stopped', 'succeeded', 'failed'],
     // A compensation can find that the call has succeeded, or that the children can no longer be stopped.
-    stopped: ['succeeded', 'ready'],
+    stopped: ['succeeded', 'ready', 'failed'],
     succeeded: [],
     // A failure is withdrawn if the run cannot act on it.
     failed: ['ready', 'retrying', 'halted'],
