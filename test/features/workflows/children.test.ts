@@ -274,6 +274,24 @@ for (const engine of engines) {
       assert.equal((await rig.lines('hotel')).join(), 'reserve a,reserve a,reserve a,confirm a')
     })
 
+    test('a step whose failure is caught undoes its completed children, also after a pivot', async () => {
+      const flow = workflow(media, database, {
+        ...defaults,
+        name: 'parent',
+        async run(w) {
+          await w.transaction('pay', () => {}, { pivot: true })
+          const items = [1, 2, 3, 4, 5, 8, 7].map((n) => ({ id: `${n}`, n }))
+          await w.fanOut('book', item, { items }).catch(() => {})
+        },
+      })
+      await using rig = await JobRig.open(engine, { workflows: [flow, item] })
+      await start(rig, flow)
+
+      await until(rig, flow, 'completed')
+
+      assert.equal((await workflowsIn(rig.db).get(item, '1'))?.status, 'compensated')
+    })
+
     test('a list has only the runs of its own tenant, in pages', async () => {
       await using rig = await JobRig.open(engine, { workflows: [item] })
       const tenants = [undefined, 'a', 'a-', 'a0', 'a/']

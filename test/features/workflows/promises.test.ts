@@ -315,6 +315,16 @@ test('P10: a pivot is repeated only within its `keyRetention`', async () => {
   assert.deepEqual(await longer.claim(24 * HOUR_MS), ['pay'])
 })
 
+test('P9: a pivot that has lost never starts, even if its helper would abort the run when it fails', async () => {
+  const run = await begin(async (w) => {
+    await Promise.race([send(w, 'first'), pay(w, 'pay').catch(() => w.abort('declined'))])
+    await w.sleep('rest', '1h')
+  })
+
+  assert.deepEqual(await run.end('ok'), [])
+  assert.deepEqual([await run.claim(HOUR_MS), run.isFinished], [[], true])
+})
+
 test('the combinators are restored after an experiment', async () => {
   const before = Object.getOwnPropertyDescriptors(Promise)
   await Promise.all([1, 2].map(() => begin((w) => Promise.race([send(w, 'a'), Promise.resolve()]))))

@@ -140,7 +140,10 @@ export async function startRelease(
     shutdownGraceMs: 1_000,
     migrations: [{ number: 1, name: 'committed', sql: 'create table committed (line int)' }],
     resolve: (target) => `http://${target}:1`,
-    onTelemetry() {},
+    onTelemetry(event) {
+      if (event.type === 'workflow' && event.change === 'event-left-over')
+        bank.note('warned', event.id.replace(/^@/, ''), '')
+    },
   })
   await host.start()
   return host

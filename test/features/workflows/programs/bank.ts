@@ -16,7 +16,7 @@ export interface Response {
 /** How a worker reaches the bank and the ledger. */
 export interface BankClient {
   request(request: Request): Promise<Response>
-  note(kind: 'reached' | 'received', path: string, value: string): void
+  note(kind: 'reached' | 'received' | 'warned', path: string, value: string): void
 }
 
 /** The bank keeps a key a little longer than it promises, because a request takes time to arrive. */

@@ -42,11 +42,13 @@ export const ENDING_RULES: Rules = {
     for (const [path, { status, steps, stuckReason = '' }] of ledger.endings)
       if (status === 'running' || status === 'compensating')
         yield `${path} is ${status} at ${steps.join()}. ${stuckReason}`
-    // A child that always aborts or times out cannot complete, and after a payout its parent cannot fail.
+    // A child that aborts, times out or was abandoned cannot complete, and after a payout its parent cannot fail.
     for (const { path } of ledger.repairs(/^abandon in the end/))
       if (
         !hasMistake(ledger, path) &&
-        !ledger.notes('stuck', path).at(-1)?.value.includes('The run timed out')
+        !/The run timed out|ended as abandoned/.test(
+          ledger.notes('stuck', path).at(-1)?.value ?? '',
+        )
       )
         yield `no repair continues ${path}: ${ledger.notes('stuck', path).at(-1)?.value}`
   },
@@ -177,6 +179,8 @@ export const ENDING_RULES: Rules = {
         (status === 'completed' || paid.some((each) => each.number > number))
       )
         yield `${path} has gone on after line ${number}`
+      if (value === 'canceled' && ledger.payouts(lastCycleOf(ledger, path)).length > 0)
+        yield `line ${number} was too late`
       if (value === 'pending' && status === 'completed' && paid.length === 0)
         yield `${path} has completed without a payout`
       if (

@@ -43,6 +43,8 @@ export interface Application extends Pick<EffectSite, 'bank' | 'feeJob'> {
 /** What surrounds a statement. */
 interface Scope {
   readonly hasLost: () => boolean
+  /** Notes that the helper has received an effect which is irreversible or could be undone. */
+  readonly onEffect?: () => void
   readonly mayCatch: boolean
 }
 
@@ -115,6 +117,7 @@ export class Interpreter {
     try {
       const result = await promise
       const value = describeValue(result)
+      if (isLastingEffect(statement)) scope.onEffect?.()
       if (Object(result).padding === 'corrected')
         this.#application.bank.note('received', this.#pathOf(name), 'ok corrected')
       if (isStep(statement))
@@ -217,12 +220,20 @@ export class Interpreter {
   async #combine(statement: Combinator, outer: Scope): Promise<void> {
     const { kind, branches } = statement
     let isSettled = false
-    const scope = { hasLost: () => isSettled || outer.hasLost(), mayCatch: true }
+    const scopeOfBranch = (): Scope => {
+      // A helper with such an effect is not cut off by the failure of a `Promise.all`.
+      let goesOn = false
+      const onEffect = (): void => {
+        goesOn = kind === 'all'
+        outer.onEffect?.()
+      }
+      return { hasLost: () => (isSettled && !goesOn) || outer.hasLost(), onEffect, mayCatch: true }
+    }
     const direct = branches.map((branch) => directStepOf(statement, branch))
     const promises = branches.map((branch, index) =>
       direct[index]
-        ? this.#start(direct[index], scope)
-        : this.#block(branch, scope).then(() => ({ self: `branch ${index}` })),
+        ? this.#start(direct[index], scopeOfBranch())
+        : this.#block(branch, scopeOfBranch()).then(() => ({ self: `branch ${index}` })),
     )
     const receive = (value: unknown, index: number): void =>
       direct[index] && this.#receive(this.#nameOf(direct[index]), describeValue(value))
@@ -237,10 +248,15 @@ export class Interpreter {
           this.#nameOf(statement),
           describeValue(await (kind === 'race' ? Promise.race(promises) : Promise.any(promises))),
         )
+      if (direct.some(isLastingEffect)) outer.onEffect?.()
     } finally {
       isSettled = true
     }
   }
+}
+
+function isLastingEffect(statement: Statement | undefined): boolean {
+  return statement?.kind === 'effect' ? statement.role !== 'fee' : 'runs' in Object(statement)
 }
 
 function isStep(statement: Statement): boolean {

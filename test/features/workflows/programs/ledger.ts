@@ -47,6 +47,7 @@ type Fact =
   | {
       /**
        * - `reached`, `received`: by the function. The engine may still discard that execution.
+       * - `warned`: a worker has logged that events are left over.
        * - `canceled`, `sent`, `started`: the answer to a client.
        * - `stuck`, `ended`, `previewed`: what the operator was shown.
        * - `repaired`, `refused`: what the operator has tried.
@@ -55,6 +56,7 @@ type Fact =
       readonly kind:
         | 'reached'
         | 'received'
+        | 'warned'
         | 'canceled'
         | 'sent'
         | 'started'

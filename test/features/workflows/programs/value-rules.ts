@@ -41,7 +41,12 @@ export const VALUE_RULES: Rules = {
   *'a replay sees the values of the first execution'(ledger) {
     for (const [path, all] of Map.groupBy(ledger.evidence, (each) => each.path)) {
       const values = new Set(all.map(({ value }) => value))
-      if (values.size > 1) yield `${path} was ${[...values].join(', and ')}`
+      // A branch without steps wins its race, and a release that has no `since` there runs other code.
+      const statement = ledger.statements.get(path)
+      const dependsOnRelease = flatten(
+        statement && 'branches' in statement ? [statement] : [],
+      ).some((each) => each.kind === 'change' && each.added.length === 0)
+      if (values.size > 1 && !dependsOnRelease) yield `${path} was ${[...values].join(', and ')}`
     }
   },
 
@@ -133,6 +138,13 @@ export const VALUE_RULES: Rules = {
         if (!failures.some((each) => (each.code ?? code) === code))
           yield `${path} has the code ${code}`
       }
+    }
+  },
+
+  *'a worker that ends a run warns about the events that are left over'(ledger, { isReliable }) {
+    for (const [path, { status, leftOver }] of ledger.endings) {
+      const isDue = isReliable && status === 'completed' && leftOver.length > 0
+      if (isDue && ledger.notes('warned', path).length === 0) yield path
     }
   },
 

@@ -188,7 +188,7 @@ export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
 async function advance(look: ChildLook): Promise<StepOutcome> {
   const { request, entry, serviceContext, runtime, tx } = look
   const access = runtime.jobs.open(serviceContext, tx, request.job)
-  const mayUndo = request.workflow !== undefined && !request.keepsCompleted && !look.hasPassedPivot
+  const mayUndo = request.workflow !== undefined && !request.keepsCompleted
   const children = {
     ...(entry.children ?? {
       key: look.parent.key,
@@ -423,7 +423,7 @@ async function start(
   const { workflow, maxFailures } = look.request
   const parent: JobParent = {
     ...look.parent,
-    mayUndo,
+    mayUndo: mayUndo && !look.hasPassedPivot,
     wakes: maxFailures < Infinity ? 'on-failure' : undefined,
   }
   const errors: unknown[] = []

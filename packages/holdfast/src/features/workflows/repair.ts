@@ -423,7 +423,11 @@ class RepairPlanner {
       return this.#retry(entry, task.effect === 'refused' && task.input !== undefined)
     }
     if (this.#isCause(entry)) this.#checkHandlers(entry)
-    if (children !== undefined) return this.#reopenChildren(entry, children)
+    // A step that has merely failed to look at its children has not judged them yet.
+    const isLooking =
+      step.state === 'retrying' && !hasRunEnded(this.#run) && !this.#isRepeated(entry)
+    if (children !== undefined)
+      return isLooking ? this.#retry(entry, false) : this.#reopenChildren(entry, children)
     // An ordinary step may have had a part of its effect before `fail`, so only the operator can give it a new key.
     const isNamedFailure = step.setback?.code === 'HF_FAIL_REQUESTED' && this.#isRepeated(entry)
     const isNew =

@@ -159,12 +159,12 @@ export class Replay {
   #isRunning = true
   /** True until the function has received every outcome that an earlier execution has saved. */
   #isReplaying: boolean
-  /** Like `#isReplaying`, but `pretend` does not set it. */
-  #hasOutcomesAhead: boolean
+  /** True once `pretend` has been called. */
+  #isPretending = false
 
   private constructor(source: ReplaySource, journal: Journal, given: Decisions) {
     this.#source = source
-    this.#isReplaying = this.#hasOutcomesAhead = journal.size > 0
+    this.#isReplaying = journal.size > 0
     this.events = new EventReader(source.workflow)
     this.#inputRecord = journal.header.received
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
@@ -196,7 +196,7 @@ export class Replay {
       if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
       await replay.deliver(entry)
     }
-    replay.#isReplaying = replay.#hasOutcomesAhead = false
+    replay.#isReplaying = false
     const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
     const [instead] = replay.#open.keys()
     if (missed !== undefined)
@@ -212,7 +212,7 @@ export class Replay {
    * until it has reached every step whose outcome or effect remains.
    */
   get #isPast(): boolean {
-    if (this.#hasOutcomesAhead) return true
+    if (this.#isReplaying) return true
     return [...this.#unreached.values()].some((each) => hasEnded(each.step) || mayHaveEffect(each))
   }
 
@@ -325,7 +325,7 @@ export class Replay {
    */
   async pretend(names: readonly string[], error?: Error): Promise<readonly string[]> {
     const known = this.requests.size
-    this.#isReplaying = true
+    this.#isPretending = true
     this.#isRunning = true
     for (const promise of names.flatMap((name) => this.#promises.get(name) ?? [])) {
       promise.usesMax = promise.uses + PRETENDED_ROUNDS_MAX
@@ -491,7 +491,7 @@ export class Replay {
   #reportProgress(given: JobProgress): void {
     const { progress = new RunProgress(() => {}) } = this.#source
     if (currentContext()?.workflowScope?.step !== undefined) progress.reportFromStep(given)
-    else progress.reportFromFunction(given, this.#isReplaying)
+    else progress.reportFromFunction(given, this.#isReplaying || this.#isPretending)
   }
 
   #again(input: unknown): StepPromise {
@@ -505,6 +505,8 @@ export class Replay {
    * because the planner can replace the replay while the step is running.
    */
   #abort(given: unknown): never {
+    // A helper that aborts in its `catch` can still have lost, so the experiment has to follow the rejection.
+    if (this.#isPretending) throw PRETENDED_FAILURE
     const code = toStoredText(String(given))
     const scope = currentContext()?.workflowScope
     if (scope?.step !== undefined) scope.abortCode ??= code
