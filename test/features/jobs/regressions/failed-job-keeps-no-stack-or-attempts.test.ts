@@ -22,9 +22,7 @@ test('jobs show and workflows show print each attempt after its worker has gone'
   const { id } = await worker.jobs.enqueue(letter, 'c1')
   await worker.workflows.start(mailing, 'c1')
   await eventually(async () => (await worker.jobs.get(letter, id))?.status === 'failed')
-  await eventually(
-    async () => (await worker.workflows.get(mailing, 'c1'))?.status === 'failed',
-  )
+  await eventually(async () => (await worker.workflows.get(mailing, 'c1'))?.status === 'failed')
   await worker.drain()
 
   const folder = fileURLToPath(new URL('./letters/', import.meta.url))

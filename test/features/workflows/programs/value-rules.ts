@@ -143,7 +143,11 @@ export const VALUE_RULES: Rules = {
 
   *'a worker that ends a run warns about the events that are left over'(ledger, { isReliable }) {
     for (const [path, { status, leftOver }] of ledger.endings) {
-      const isDue = isReliable && status === 'completed' && leftOver.length > 0
+      // An event that comes after the end is kept too, but its sender learns that.
+      const late = new Set(
+        ledger.notes('sent', path).map(({ value }) => /^(.*) too-late$/.exec(value)?.[1]),
+      )
+      const isDue = isReliable && status === 'completed' && leftOver.some((each) => !late.has(each))
       if (isDue && ledger.notes('warned', path).length === 0) yield path
     }
   },
