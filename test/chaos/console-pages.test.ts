@@ -219,6 +219,12 @@ suite('the console in a browser', () => {
       .locator('.step-row', { hasText: /(Failed|Unknown|Interrupted).*payments.authorize/ })
       .waitFor()
     await page.locator('.step-row', { hasText: /Compensated.*release/ }).waitFor()
+    await button('Restart…').click()
+    await page
+      .getByRole('dialog')
+      .getByText(/was canceled/)
+      .waitFor()
+    await page.keyboard.press('Escape')
     await goTo('Audit log')
     await see('the customer called')
   })
