@@ -262,13 +262,18 @@ function readDelivery({
 }
 
 function toStoredEntry(entry: Entry): StoredEntry {
-  const { step, undo, delivery, children, generation, ...identity } = entry
+  const { step, undo, delivery, children, generation } = entry
   const task = taskOf(entry)
   return {
-    ...identity,
+    name: entry.name,
+    kind: entry.kind,
+    isPivot: entry.isPivot,
+    compensation: entry.compensation,
+    position: entry.position,
+    startedAtMs: entry.startedAtMs,
+    received: entry.received,
     target:
       generation > 0 && entry.kind !== 'call' ? (entry.target ?? '') + REPAIRED : entry.target,
-    ...toStoredAttempts(step),
     generation: generation || undefined,
     assumed: assumptionOf(entry),
     history: step.history,
@@ -292,6 +297,7 @@ function toStoredEntry(entry: Entry): StoredEntry {
     formerOrder: delivery.state === 'detached' ? delivery.order : undefined,
     isExpected: delivery.state === 'detached' ? delivery.isExpected : undefined,
     isDropped: delivery.state === 'dropped' || undefined,
+    ...toStoredAttempts(step),
   }
 }
 
