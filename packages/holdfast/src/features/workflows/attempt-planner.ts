@@ -44,6 +44,7 @@ const KEY_EXPIRED =
 /** Collects the attempts of one plan. */
 export class AttemptPlanner {
   readonly actions: Action[] = []
+  startByMs: number = Infinity
   readonly #journal: Journal
   readonly #circumstances: Circumstances
   readonly #planner: PlannerState
@@ -270,7 +271,10 @@ export class AttemptPlanner {
     // A step that had no `keyRetention` has not recorded when it was sent.
     const sentAtMs = isRepeated ? (earlier.sentAtMs ?? entry.startedAtMs) : earliestMs
     const keyExpiresAtMs = sentAtMs + Math.floor(retentionMs * KEY_RETENTION_RATIO)
-    if (!isRepeated || latestMs < keyExpiresAtMs) return { sentAtMs, keyExpiresAtMs }
+    if (!isRepeated || latestMs < keyExpiresAtMs) {
+      if (isRepeated) this.startByMs = Math.min(this.startByMs, keyExpiresAtMs)
+      return { sentAtMs, keyExpiresAtMs }
+    }
     halt(
       this.#journal,
       withAttempts(entry, { keyExpiresAtMs }),

@@ -70,6 +70,8 @@ export interface Plan {
   readonly replay: Replay
   /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
   readonly actions: readonly Action[]
+  /** When the first idempotency key that an action repeats may expire, or `Infinity`. */
+  readonly startByMs: number
   /**
    * True if the plan lets the run time out, or lets anything overtake an open wait. It must then not be saved
    * if an event has arrived meanwhile.

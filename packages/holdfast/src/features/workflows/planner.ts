@@ -155,6 +155,7 @@ class Planner {
       next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
       replay: this.replay,
       actions: this.#attempts.actions,
+      startByMs: this.#attempts.startByMs,
       dependsOnEvents: this.#dependsOnEvents || hasTimedOut,
       isOverdue: this.#isOverdue,
       proposal,

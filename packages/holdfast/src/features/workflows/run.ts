@@ -240,6 +240,8 @@ export class WorkflowAttempt implements WorkAttempt {
       // A step can follow from an event or a child's result that has arrived since the claim.
       if (awaitCommits !== undefined && saved.actions.length > 0)
         await this.#retrier.persist(awaitCommits)
+      // A key can expire during a slow save or a pause. The next claim then halts its step (P10 in `planner.ts`).
+      if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
       this.#interruptUnneeded()
       this.#hasActed = true
