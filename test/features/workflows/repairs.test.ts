@@ -157,6 +157,22 @@ suite('a repair', { concurrency: 8 }, () => {
     assert.deepEqual(vendor.effects, ['debit', 'pay', 'audit'])
   })
 
+  test('runs an undone step again that a later release has guarded with `since`', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('compensated', vendor, {
+      async main(w) {
+        await w.step('hold', vendor.apply('hold'), vendor.undo)
+        if (vendor.down || w.since('debit'))
+          await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step('mail', vendor.apply('mail'))
+        await w.step('pay', vendor.pay('pay'), PIVOT)
+      },
+    })
+    await run.restart()
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['mail', 'hold', 'debit', 'pay'])
+  })
+
   test('keeps a long journal whose first step needs no save before it', async () => {
     const vendor = new Vendor(/pay/)
     const run = await afterOutage('failed', vendor, {

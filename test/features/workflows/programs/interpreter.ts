@@ -101,6 +101,11 @@ export class Interpreter {
     this.#application.bank.note('received', this.#pathOf(name), value)
   }
 
+  #noteCorrection(name: string, result: unknown): void {
+    if (Object(result).padding === 'corrected')
+      this.#application.bank.note('received', this.#pathOf(name), 'ok corrected')
+  }
+
   #catch(error: unknown): void {
     for (const each of unwrap(error)) {
       const step = each.step ?? this.#stepsOfErrors.get(each)
@@ -118,8 +123,7 @@ export class Interpreter {
       const result = await promise
       const value = describeValue(result)
       if (isLastingEffect(statement)) scope.onEffect?.()
-      if (Object(result).padding === 'corrected')
-        this.#application.bank.note('received', this.#pathOf(name), 'ok corrected')
+      this.#noteCorrection(name, result)
       if (isStep(statement))
         this.#receive(
           name,
@@ -227,7 +231,7 @@ export class Interpreter {
         goesOn = kind === 'all'
         outer.onEffect?.()
       }
-      return { hasLost: () => (isSettled && !goesOn) || outer.hasLost(), onEffect, mayCatch: true }
+      return { hasLost: () => (isSettled ? !goesOn : outer.hasLost()), onEffect, mayCatch: true }
     }
     const direct = branches.map((branch) => directStepOf(statement, branch))
     const promises = branches.map((branch, index) =>
@@ -235,8 +239,11 @@ export class Interpreter {
         ? this.#start(direct[index], scopeOfBranch())
         : this.#block(branch, scopeOfBranch()).then(() => ({ self: `branch ${index}` })),
     )
-    const receive = (value: unknown, index: number): void =>
-      direct[index] && this.#receive(this.#nameOf(direct[index]), describeValue(value))
+    const receive = (value: unknown, index: number): void => {
+      if (direct[index] === undefined) return
+      this.#noteCorrection(this.#nameOf(direct[index]), value)
+      this.#receive(this.#nameOf(direct[index]), describeValue(value))
+    }
     try {
       if (kind === 'all') (await Promise.all(promises)).forEach(receive)
       else if (kind === 'allSettled')

@@ -90,7 +90,13 @@ export class Operator {
       (await this.#repair(run, 'restart', 'in bulk', { bulk: true }))
     )
       return undefined
-    const step = /^Step '(\w+)' needs an operator/.exec(reason)?.[1]
+    // A refusal can name another step, which has to be settled first.
+    const refusal = ledger.notes('refused', path).at(-1)
+    const isOpen = refusal !== undefined && ledger.repairs(/./, refusal.number).length === 0
+    const blocker = isOpen
+      ? /^restart confirmed.*' has sent step '(\w+)'/.exec(refusal.value)?.[1]
+      : undefined
+    const step = blocker ?? /^Step '(\w+)' needs an operator/.exec(reason)?.[1]
     const own = `${path}/${ledger.cycleOf(path)}/${step}`
     if (ledger.statements.get(own)?.kind !== 'effect')
       return this.#repair(run, 'restart', 'confirmed', { allow: RISKS })

@@ -449,8 +449,8 @@ class Planner {
     await this.replay.deliver(entry)
     this.replay.recordValues(journal)
     // A detached step that the function has just missed can change the decision of a `since` (`since.ts`).
-    const { decisions, unreachedCount, problem } = this.replay
-    if (decisions.size > 0 && unreachedCount > 0 && problem === undefined)
+    const { decisions, problem } = this.replay
+    if (decisions.size > 0 && this.replay.unreachedPositions.length > 0 && problem === undefined)
       this.replay = await Replay.of(this.#circumstances.source, journal)
     this.#recordChanges()
     if (this.replay.problem === undefined && devHooks.replaysEachStep?.() === true)
@@ -702,11 +702,12 @@ class Planner {
       ({ name, delivery }) =>
         delivery.state === 'detached' && delivery.isExpected && !this.replay.requests.has(name),
     )
-    if (expected === undefined || steps.length === 0) return steps
+    const detour = steps.find(({ name }) => journal.get(name) === undefined)
+    if (expected === undefined || detour === undefined) return steps
     const known = steps.filter(({ name }) => journal.get(name) !== undefined)
-    if (known.length > 0) return known
+    if (known.some(({ name }) => !hasEnded(journal.get(name)?.step))) return known
     throw workflowValues.invalidValue(
-      `Since its repair, the function asks for '${steps[0]?.name}' instead of '${expected.name}', ` +
+      `Since its repair, the function asks for '${detour.name}' instead of '${expected.name}', ` +
         'whose effect stands. ' +
         `Guard a renamed step with \`w.since\`. If both may take effect, restart with \`--repeat ${expected.name}\``,
     )

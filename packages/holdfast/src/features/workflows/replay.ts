@@ -251,9 +251,9 @@ export class Replay {
     return [...this.#unreached.values()].filter(({ delivery }) => delivery.state !== 'detached')
   }
 
-  /** The number of steps that the function has not asked for, including detached ones. */
-  get unreachedCount(): number {
-    return this.#unreached.size
+  /** The positions of the steps that the function has not asked for, including detached ones, in order. */
+  get unreachedPositions(): readonly number[] {
+    return [...this.#unreached.values()].map(({ position }) => position).toSorted((a, b) => a - b)
   }
 
   /** The names of the entries that record where `since` has returned true. */

@@ -15,7 +15,7 @@ export type Decisions = ReadonlyMap<string, boolean>
 /** The part of a `Replay` that the search reads. */
 interface Trial {
   readonly misfit: string | undefined
-  readonly unreachedCount: number
+  readonly unreachedPositions: readonly number[]
   /** In the order of the calls. */
   readonly decisions: Decisions
 }
@@ -49,13 +49,18 @@ export async function searchDecisions<T extends Trial>(
   return best
 }
 
-function isComplete({ misfit, unreachedCount }: Trial): boolean {
-  return misfit === undefined && unreachedCount === 0
+function isComplete({ misfit, unreachedPositions }: Trial): boolean {
+  return misfit === undefined && unreachedPositions.length === 0
 }
 
 function isBetter(one: Trial, other: Trial): boolean {
   const fits = one.misfit === undefined
-  return fits === (other.misfit === undefined) ? one.unreachedCount < other.unreachedCount : fits
+  if (fits !== (other.misfit === undefined)) return fits
+  const [own, others] = [one.unreachedPositions, other.unreachedPositions]
+  if (!fits) return own.length < others.length
+  // A replay that skips a detached step can reach later ones instead, so the earliest difference decides.
+  const index = others.findIndex((position, at) => position !== own[at])
+  return (own[index] ?? Infinity) > (others[index] ?? Infinity)
 }
 
 /** Reverses each decision in turn. The latest is first, because it is the closest to where the replay has stopped. */
