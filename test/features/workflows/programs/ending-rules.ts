@@ -21,7 +21,8 @@ function hasMistake(ledger: Ledger, run: string): boolean {
       (each.kind === 'race' || each.kind === 'any') &&
       flatten([each]).some((inner) => inner === ledger.statements.get(step)),
   )
-  if (isDeferred && ledger.received(step, /./) === undefined) return true
+  // A helper that loses a race can be stopped before its `await`.
+  if (isDeferred && (isRacing || ledger.received(step, /./) === undefined)) return true
   if (isRacing && ledger.payouts(step).length > 0) return true
   const aborts = ledger
     .notes('reached')
