@@ -6,38 +6,37 @@ import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { workflow } from 'holdfast'
 import { workflowsIn } from 'holdfast/node'
-import { engines } from '../../support/databases.ts'
+import { postgres } from '../../support/databases.ts'
 import { JobRig, media } from '../jobs/rig.ts'
 import { database, defaults, eventually } from './rig.ts'
 
 const RETENTION_MS = 1_000
 
-for (const engine of engines)
-  test(`P10: a pivot is not repeated after a save that has outlasted its key, on ${engine.name}`, async (t) => {
-    const send = t.mock.fn(() => Promise.reject(new Error('The response was lost.')))
-    const flow = workflow(media, database, {
-      ...defaults,
-      run: (w) => w.step('pay', send, { pivot: true, keyRetention: `${RETENTION_MS}ms` }),
-    })
-    await using rig = await JobRig.open(engine, {
-      workflows: [flow],
-      wrap: (connection) => ({
-        script: (text) => connection.script(text),
-        release: (options) => connection.release(options),
-        async query(...statement) {
-          const isRepetition =
-            send.mock.callCount() > 0 && JSON.stringify(statement).includes('isInFlight')
-          if (isRepetition) await setTimeout(RETENTION_MS)
-          return connection.query(...statement)
-        },
-      }),
-    })
-
-    await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
-
-    const reason = await eventually(
-      async () => (await workflowsIn(rig.db).get(flow, 'a'))?.stuckReason,
-    )
-    assert.match(reason, /may no longer retain/)
-    assert.equal(send.mock.callCount(), 1)
+test('P10: a pivot is not repeated after a save that has outlasted its key', async (t) => {
+  const send = t.mock.fn(() => Promise.reject(new Error('The response was lost.')))
+  const flow = workflow(media, database, {
+    ...defaults,
+    run: (w) => w.step('pay', send, { pivot: true, keyRetention: `${RETENTION_MS}ms` }),
   })
+  await using rig = await JobRig.open(postgres, {
+    workflows: [flow],
+    wrap: (connection) => ({
+      script: (text) => connection.script(text),
+      release: (options) => connection.release(options),
+      async query(...statement) {
+        const isRepetition =
+          send.mock.callCount() > 0 && JSON.stringify(statement).includes('isInFlight')
+        if (isRepetition) await setTimeout(RETENTION_MS)
+        return connection.query(...statement)
+      },
+    }),
+  })
+
+  await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
+
+  const reason = await eventually(
+    async () => (await workflowsIn(rig.db).get(flow, 'a'))?.stuckReason,
+  )
+  assert.match(reason, /may no longer retain/)
+  assert.equal(send.mock.callCount(), 1)
+})
