@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout } from 'node:timers/promises'
 import { workflow } from 'holdfast'
 import { workflowsIn } from 'holdfast/node'
 import { postgres } from '../../support/databases.ts'
@@ -26,7 +25,7 @@ test('P10: a pivot is not repeated after a save that has outlasted its key', asy
       async query(...statement) {
         const isRepetition =
           send.mock.callCount() > 0 && JSON.stringify(statement).includes('isInFlight')
-        if (isRepetition) await setTimeout(RETENTION_MS)
+        if (isRepetition) await connection.script(`select pg_sleep(${RETENTION_MS / 1_000})`)
         return connection.query(...statement)
       },
     }),
