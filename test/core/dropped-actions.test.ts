@@ -56,7 +56,7 @@ const payout = workflow(bank, database, {
   name: 'payout',
   async run(w, { id }) {
     if (id === 'again') void w.again({ id })
-    else void w.step('check', () => {})
+    else void w.transaction('check', ({ tx }) => log(tx, 'checked'))
     await w.transaction('pay', ({ tx }) => log(tx, 'paid'))
   },
 })
@@ -91,8 +91,7 @@ const CASES: readonly (readonly [string, () => Promise<unknown>, RegExp])[] = [
     () => client.enqueue({ id }),
     /must return the value of `complete`, `fail` or `retryAfter`/,
   ]),
-  ['`again`', () => client.start({ id: 'again' }), /'again' is not awaited/],
-  ['step', () => client.start({ id: 'step' }), /'check' is not awaited/],
+  ['`again`', () => client.start({ id: 'again' }), /`again` is not awaited/],
   ['`watchJob`', () => app.fetch('/jobs/a'), /a channel must be/],
 ]
 
@@ -105,3 +104,13 @@ for (const [name, act, message] of CASES)
     )
     assert.deepEqual(await app.sql('bank')`select line from log`, [])
   })
+
+test('a dropped step acts', async () => {
+  await app.reset()
+  await client.start({ id: 'step' })
+  await app.settle()
+  assert.deepEqual(await app.sql('bank')`select line from log order by line`, [
+    { line: 'checked' },
+    { line: 'paid' },
+  ])
+})
