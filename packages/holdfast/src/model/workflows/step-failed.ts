@@ -3,12 +3,7 @@
  * has the code and the message of the original error, but not its class.
  *
  * @example
- * try {
- *   await w.child('transfer', transfer, payout)
- * } catch (error) {
- *   if (!(error instanceof StepFailed) || error.code !== 'accountClosed') throw error
- *   await w.step('askForAccount', () => sendMail(payout.sellerId))
- * }
+ * const isAccountClosed = (error: unknown) => error instanceof StepFailed && error.code === 'accountClosed'
  */
 export class StepFailed extends Error {
   override readonly name: string = 'StepFailed'
