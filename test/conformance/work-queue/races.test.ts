@@ -58,8 +58,8 @@ async function produce(db: Database, kind: Driver, seed: number) {
 }
 
 // Frequent notifications make the workers claim at the same time.
-const listen = (_: string, notify: () => void) => {
-  const timer = setInterval(notify, 100)
+const listen = (_: string, notify: (payload: string) => void) => {
+  const timer = setInterval(notify, 100, '')
   return () => clearInterval(timer)
 }
 

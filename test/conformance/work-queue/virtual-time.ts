@@ -37,9 +37,9 @@ export interface VirtualProcess {
   outage: Error | undefined
 }
 
-interface Callback {
+interface Callback<Args extends unknown[] = []> {
   readonly process: VirtualProcess
-  readonly run: () => void
+  readonly run: (...args: Args) => void
 }
 
 /** The clock. Call `install` first. */
@@ -49,7 +49,7 @@ export class VirtualTime {
   readonly #pools: readonly [ConnectionPool, ...ConnectionPool[]]
   readonly #manual = new ManualWorld()
   readonly #timers = new Set<Callback & { readonly atMs: number }>()
-  readonly #listeners = new Set<Callback>()
+  readonly #listeners = new Set<Callback<[payload: string]>>()
   readonly #pending = new Set<Promise<unknown>>()
 
   constructor(...pools: [ConnectionPool, ...ConnectionPool[]]) {
@@ -95,8 +95,8 @@ export class VirtualTime {
   }
 
   /** Notifies all listeners, and settles. */
-  notify(): Promise<void> {
-    for (const { process, run } of this.#listeners) if (!process.isFrozen) run()
+  notify(payload = ''): Promise<void> {
+    for (const { process, run } of this.#listeners) if (!process.isFrozen) run(payload)
     return this.settle()
   }
 

@@ -44,7 +44,7 @@ function pathOf({ paths }: SystemMap, name: string): SystemMap['paths'][number] 
 test('a workflow is one node, with its timeout, events and limits', () => {
   assert.ok(
     renderText(map).includes(
-      '  trips:booking  timeout 72 h; waits for cleared, flagged; 20 at a time per instance; 100 at a time; 34 attempts per step',
+      '  trips:booking  timeout 72 h; waits for cleared, flagged; 100 at a time; 34 attempts per step',
     ),
   )
   assert.deepEqual(map.graph.jobs, [])

@@ -73,19 +73,22 @@ for (const isAnalyzed of [false, true]) {
     const readPage = async (fromMs: number) =>
       (await readTurns(db, 'job', [{ name: 'encode', count: 3, busy: [], fromMs }], -100))[0] ??
       assert.fail()
-    const claimTwo = (turns: Page['accounts'], timersFromMs: number) => {
+    const claimTwo = async (turns: Page['accounts'], timersFromMs: number) => {
       const accounts = turns.map((each) => Object.assign(each, { slots: 2, isPaused: false }))
-      return claim(db, {
-        kind: JOB_TABLE,
-        queue,
-        line: 'encode',
-        limits: limitsOf(encode, 1),
-        owner: 'me/1',
-        leaseMs: 15_000,
-        offer: { mayWait: true, slots: 2, accounts },
-        local: [],
-        timersFromMs,
-      })
+      const claims = await claim(db, [
+        {
+          kind: JOB_TABLE,
+          queue,
+          line: 'encode',
+          limits: limitsOf(encode, 1),
+          owner: 'me/1',
+          leaseMs: 15_000,
+          offer: { mayWait: true, slots: 2, accounts },
+          local: [],
+          timersFromMs,
+        },
+      ])
+      return [...claims.values()][0]?.row ?? assert.fail()
     }
     const runTwoJobs = async (): Promise<void> => {
       const { timersFromMs } = await poll(db, 'job', SWEEP)
@@ -105,7 +108,9 @@ for (const isAnalyzed of [false, true]) {
       await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))
       await measure('release', () => release(db, 'job', other, { status: 'failed' }))
       await measure('wake', () =>
-        recordOutcomes(db, 'job', queue, [{ scope: '', hasSucceeded: true, failures: 0 }]),
+        recordOutcomes(db, 'job', [
+          { queue, outcomes: [{ scope: '', hasSucceeded: true, failures: 0 }] },
+        ]),
       )
     }
 

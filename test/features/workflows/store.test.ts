@@ -11,12 +11,13 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { isFenced, type Lease } from '../../../packages/holdfast/src/execution/work/index.ts'
-import { GroupCommit } from '../../../packages/holdfast/src/features/workflows/group-commit.ts'
+import { GroupCommit } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { toJournal } from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
 import {
   readInbox,
   type Save,
-  saveGroup,
+  SAVE_GROUP,
+  toGroupWrite,
   type SaveOptions,
   toSave,
   toStatements,
@@ -92,7 +93,9 @@ async function runStatements(database: Database): Promise<void> {
   const leases = await insert(database)
   const [lease] = leases
   const saves = leases.map((each) => saveOf(each))
-  assert.equal((await bounded('group', 20, () => saveGroup(database, saves))).length, 4)
+  const group = new GroupCommit(database, SAVE_GROUP)
+  const saveAll = () => Promise.all(saves.map((each) => group.write(toGroupWrite(each))))
+  assert.deepEqual(await bounded('group', 20, saveAll), [true, true, true, true])
   await bounded('save', 5, () => write(database, saveOf(lease, { commits: 1 })))
   assert.ok(await bounded('inbox', 5, () => readInbox(database, lease, 2, inbox)))
   const next = {
@@ -138,10 +141,10 @@ describe('a save', () => {
       saveOf(a, { inbox: { ...inbox, cancelReason: 'canceled' } }),
       saveOf(a, { inbox: { ...inbox, wakes: 1 }, dependsOnEvents: true }),
     ]
-    const group = new GroupCommit(database)
+    const group = new GroupCommit(database, SAVE_GROUP)
 
     const results = await Promise.all(
-      [saveOf(b), ...stale, saveOf(c), saveOf(d)].map((each) => group.save(each)),
+      [saveOf(b), ...stale, saveOf(c), saveOf(d)].map((each) => group.write(toGroupWrite(each))),
     )
 
     assert.deepEqual(results, [true, false, false, false, false, true, true])
@@ -160,14 +163,15 @@ describe('a save', () => {
       await gate.pass()
     })
     await gate.reached
-    const group = new GroupCommit(database)
+    const group = new GroupCommit(database, SAVE_GROUP)
     const rejected = saveOf(c, { next: { kind: 'finish', result: 'not JSON' } })
 
+    assert.equal(await group.write(toGroupWrite(rejected)), false)
     const results = await Promise.all(
-      [rejected, saveOf(a), saveOf(b), saveOf(d)].map((each) => group.save(each)),
+      [saveOf(a), saveOf(b), saveOf(d)].map((each) => group.write(toGroupWrite(each))),
     )
 
-    assert.deepEqual(results, [false, false, true, true])
+    assert.deepEqual(results, [false, true, true])
     assert.deepEqual(await findSaved(database, leases), [false, true, false, true])
     gate.open()
     await lock

@@ -21,6 +21,7 @@ import {
   type SystemOptions,
 } from '../host/index.ts'
 import {
+  assertCount,
   type Environment,
   type ExternalCredentials,
   isForeign,
@@ -76,6 +77,8 @@ export interface ServeOptions extends InstrumentListeners {
    * @defaultValue '15s'
    */
   readonly lease?: Duration | undefined
+  /** The `concurrency` of `startWorker`, for each service and shard in this process. */
+  readonly jobConcurrency?: number | undefined
   /** Replacements for the services' `dependencies`, created by `override`. @defaultValue none */
   readonly overrides?: readonly Override[]
   /**
@@ -147,6 +150,7 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
   'onLog',
   'onSpan',
   'lease',
+  'jobConcurrency',
   'onUnknownRoute',
   'broker',
   'access',
@@ -373,9 +377,11 @@ async function importBroker<Module>(name: string, packages: string): Promise<Mod
 /** A lease must outlast the interval between two renewals, which is about 2 seconds. */
 const LEASE_MS = { min: 5_000, max: 3_600_000 }
 
-/** @throws HF_DECLARATION_INVALID, HF_CONFIG_INVALID if `lease` is not a duration, or is out of range. */
+const JOB_CONCURRENCY_MAX = 10_000
+
+/** @throws HF_DECLARATION_INVALID, HF_CONFIG_INVALID if an option has the wrong type, or is out of range. */
 function readWorkerSettings(
-  { lease }: ServeOptions,
+  { lease, jobConcurrency }: ServeOptions,
   environment: Environment,
 ): HostOptions['worker'] {
   const leaseMs = lease === undefined ? undefined : optionMs('options', 'lease', lease)
@@ -384,6 +390,8 @@ function readWorkerSettings(
       detail: `\`lease\` is '${lease}'`,
       fix: "Choose a duration from '5s' to '1h'.",
     })
+  if (jobConcurrency !== undefined)
+    assertCount('options', 'the concurrency of jobs', jobConcurrency, JOB_CONCURRENCY_MAX)
   const name = `${hostname().replaceAll(' ', '-')}:${process.pid}`
-  return { name, release: readRelease(environment), leaseMs }
+  return { name, release: readRelease(environment), leaseMs, jobConcurrency }
 }

@@ -36,6 +36,14 @@ export interface WorkerOptions
    * @defaultValue the database of `DATABASE_URL`
    */
   readonly pool?: PoolSettings | undefined
+  /**
+   * The most jobs, runs and schedules that this worker works on at once, from 1 to 10,000. A free slot goes to the name
+   * that runs the fewest. Among several names, one gets at most three quarters of the slots that the others are not
+   * using, so it cannot shut them out if it hangs.
+   *
+   * @defaultValue 100, with 20 for each name. It grows to four thirds of the sum of all `concurrency.perInstance`.
+   */
+  readonly concurrency?: number | undefined
 }
 
 /** A worker that has started. */
@@ -51,6 +59,7 @@ const OPTIONS = [
   'schedules',
   'dependencies',
   'pool',
+  'concurrency',
   'environment',
   'lease',
   'overrides',
@@ -100,6 +109,7 @@ export async function startWorker(options: WorkerOptions): Promise<RunningWorker
     {
       ...connection,
       ...options,
+      jobConcurrency: options.concurrency,
       environment,
       [ON_HOST_STARTED]: (host) => void (database = serviceContextOf(host).database),
     },

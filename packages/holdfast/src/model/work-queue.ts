@@ -36,7 +36,7 @@ type Retry =
 
 /** The `concurrency` option. */
 interface QueueConcurrency extends QueueLimit {
-  /** For each process and shard, from 1 to 1,000. @defaultValue 20 */
+  /** For each process and shard, from 1 to 1,000. @defaultValue the worker's `concurrency` if given, or else 20 */
   readonly perInstance?: number
 }
 
@@ -60,9 +60,9 @@ export interface QueueOptions {
   readonly breaker?: { readonly failures: number; readonly cooldown: Duration }
 }
 
-/** The limits of `QueueOptions`, with the defaults applied. */
+/** The limits of `QueueOptions`, after they have been checked. */
 export interface QueueLimits {
-  readonly concurrency: QueueLimit & { readonly perInstance: number }
+  readonly concurrency: QueueLimit & { readonly perInstance?: number | undefined }
   readonly rate?: (QueueLimit & { readonly perMs: number }) | undefined
   readonly breaker?: { readonly failures: number; readonly cooldownMs: number } | undefined
 }
@@ -92,8 +92,9 @@ export function resolveQueueOptions(
   for (const [name, value] of Object.entries({ concurrency, rate, breaker }))
     if (value !== undefined && Object(value) !== value)
       throw invalidDeclaration(where, `${name} must be an object`)
-  const { perInstance = 20 } = concurrency
-  assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
+  const { perInstance } = concurrency
+  if (perInstance !== undefined)
+    assertCount(where, 'concurrency.perInstance', perInstance, PER_INSTANCE_MAX)
   if (breaker !== undefined) {
     assertKnownOptions(`${where}: breaker`, breaker, ['failures', 'cooldown'])
     assertCount(where, 'breaker.failures', breaker.failures, LIMIT_MAX)

@@ -34,7 +34,7 @@ function queueJson({ retry, concurrency, rate, breaker, ...node }: JobNode | Wor
     timeoutMs: node.timeoutMs ?? null,
     breaker: breaker ?? null,
     retry: retryJson(retry),
-    concurrency: { ...concurrency, ...limitJson(concurrency) },
+    concurrency: { perInstance: concurrency.perInstance ?? null, ...limitJson(concurrency) },
     rate: rate === undefined ? null : { ...rate, ...limitJson(rate) },
   }
 }

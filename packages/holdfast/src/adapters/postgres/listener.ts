@@ -4,8 +4,8 @@
  * Invariants:
  *   E1. The listener never throws and never stops reconnecting. Subscribers must also poll, because
  *       notifications can be lost.
- *   E2. `onNotification` is called once after each connect, to cover notifications that were missed
- *       while disconnected.
+ *   E2. `onNotification` is called with an empty payload after each connect, to cover notifications
+ *       that were missed while disconnected.
  *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
  *       client has the server connection next.
  */
@@ -22,7 +22,7 @@ const LIVENESS_CHECK_MS = 1_000
 
 interface Subscriber {
   readonly channel: string
-  readonly onNotification: () => void
+  readonly onNotification: (payload: string) => void
 }
 
 /** It has a connection while it has subscribers. */
@@ -37,7 +37,7 @@ export class Listener {
   }
 
   /** Listens on a channel until the returned function is called. */
-  add(channel: string, onNotification: () => void): () => void {
+  add(channel: string, onNotification: (payload: string) => void): () => void {
     const subscriber = { channel, onNotification }
     this.#subscribers.add(subscriber)
     this.#changed.signal()
@@ -69,8 +69,8 @@ export class Listener {
 
   async #listen(connection: PgConnection, stop: AbortSignal): Promise<void> {
     const nameOf = ({ channel }: Subscriber): string => qualify(channel, connection.session?.schema)
-    connection.onNotification = (name) => {
-      for (const each of this.#subscribers) if (nameOf(each) === name) each.onNotification()
+    connection.onNotification = (name, payload) => {
+      for (const each of this.#subscribers) if (nameOf(each) === name) each.onNotification(payload)
     }
     const served = new WeakSet<Subscriber>()
     while (connection.isAlive && !stop.aborted) {
@@ -81,7 +81,7 @@ export class Listener {
       }
       await connection.script(`listen "${nameOf(next)}"`)
       served.add(next)
-      next.onNotification()
+      next.onNotification('')
     }
   }
 }

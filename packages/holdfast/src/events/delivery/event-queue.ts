@@ -73,7 +73,8 @@ export class EventQueue {
         assert(sender !== undefined, 'only declared edges are claimed')
         return this.#createAttempt(sender, item)
       },
-      onEnded() {},
+      // The end of an event can make the next one with its ordering key ready.
+      onEnded: ({ name }) => void this.#worker.onReady(name),
       onLeaseExpired({ name: edge, status }) {
         if (status === 'parked')
           reportError(

@@ -84,7 +84,7 @@ export class BackgroundLoop implements BackgroundWorker {
     const { promise: abandoned, resolve } = Promise.withResolvers<void>()
     const cancelAbort = timers.after(graceMs, () => this.#graceEnded.abort())
     const cancelAbandon = abandonMs === undefined ? undefined : timers.after(abandonMs, resolve)
-    await Promise.race([abandoned, this.#running.then(() => Promise.all(this.#tasks))])
+    await Promise.race([abandoned, this.#finish()])
     cancelAbort()
     cancelAbandon?.()
   }
@@ -120,6 +120,12 @@ export class BackgroundLoop implements BackgroundWorker {
   report(error: unknown): void {
     const code = (isHoldfastError(error) ? error : findDatabaseError(error))?.code
     reportError(this.#context, this.#options.name, error, { code })
+  }
+
+  /** Waits for the last step and for all tasks, including those that tasks spawn. */
+  async #finish(): Promise<void> {
+    await this.#running
+    while (this.#tasks.size > 0) await Promise.all(this.#tasks)
   }
 
   async #run(delayMs: number): Promise<void> {

@@ -92,6 +92,8 @@ export interface WorkerSettings {
   readonly release?: string | undefined
   /** How long a lease lasts after its last renewal. Read it with `leaseMsOf`. @defaultValue 15,000 */
   readonly leaseMs?: number | undefined
+  /** The most jobs and runs that it works on at once. @defaultValue see `defaultSlots` */
+  readonly jobConcurrency?: number | undefined
 }
 
 /** The hooks of one feature in one running service. */

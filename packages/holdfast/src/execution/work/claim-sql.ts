@@ -18,6 +18,7 @@
  * PostgreSQL checks the conditions again when it locks a row, so an item that another claim has just
  * committed is no longer ready, and is left out.
  */
+import { memoize } from './memoize.ts'
 import { ATTEMPT_SQL } from './history.ts'
 import {
   atMs,
@@ -38,19 +39,30 @@ export const LOCKED_MS = 20
 /** Bounds the newer items that one claim passes over in a lane. The next claim continues from there. */
 const PASSED_MAX = 1_000
 
+/** What the statement has done in one line. */
+export interface ClaimRow<Item> {
+  readonly line: string
+  readonly items: readonly Item[]
+  /** False if other claims have taken all the turns of one of its lanes, or those of all its accounts. */
+  readonly hasTurns: boolean
+  /** True if one of its lanes had turns, but no items. */
+  readonly hasEmptyLanes: boolean
+  /** The number of accounts whose turns it has removed, if it has added none, and otherwise 0. */
+  readonly emptiedAccounts: number
+}
+
 /**
- * Returns the statement. Its one row has the claimed `items`, and `hasTurns`, which is false if
- * other claims have taken all the turns of one of its lanes, or those of all its accounts.
+ * Returns the statement, which serves any number of queues. It selects a `ClaimRow` for each line.
  *
- * - `$1`: the name of the queue.
- * - `$2`: the ID of this claim, which becomes the `owner` of its items.
- * - `$3`: `Allotment.lanes` as JSON. `ordinality` is a lane's position in that list.
- * - `$4`: `Allotment.accounts` as JSON.
- * - `$5`: the version that the worker declares.
- * - `$6`: the length of the worker's leases, in milliseconds.
- * - `$7`: the line that has the turns. It equals `$1`, unless it is a version line.
+ * - `$1`: `Allotment.lanes` of all queues as JSON. `ordinality` is a lane's position in that list. Each also has:
+ *   - `queue`, and the `line` that has its turns. They are equal, unless that is a version line.
+ *   - `claim_id`, which becomes the `owner` of its items.
+ *   - `declared_version`, the version that the worker declares.
+ * - `$2`: `Allotment.accounts` of all queues as JSON, each with its `line`.
+ * - `$3`: the length of the worker's leases, in milliseconds.
  */
-export const claimSql = (kind: WorkTable): string => `
+export const claimSql: (kind: WorkTable) => string = memoize(
+  (kind) => `
   -- One time for all new turns, so that the order in which they are added decides between them.
   with moment as materialized (select clock_timestamp() as at),
   ${claimItemsSql(kind)},
@@ -58,15 +70,26 @@ export const claimSql = (kind: WorkTable): string => `
   ${rotateAccountsSql(kind.table)},
   ${addVersionTurnsSql(kind.table)}
   select
-    coalesce(json_agg(claimed order by ordinality, "waitedMs" desc, id), '[]') as items,
-    exists (select from account_ranks)
-      and not exists (select from lane where turns is null) as "hasTurns"
-  from claimed
-  -- A blocked item has no owner, and is not returned.
-  where owner is not null`
+    line,
+    (
+      select coalesce(json_agg(claimed order by ordinality, "waitedMs" desc, id), '[]')
+      from claimed
+      where line = given.line
+        -- A blocked item has no owner, and is not returned.
+        and owner is not null
+    ) as items,
+    accounts > 0 and line <> all(array(select line from lane where turns is null)) as "hasTurns",
+    line = any(array(
+      select line from lane_after where not has_claimed and coalesce(next_at, newer_at) is null
+    )) as "hasEmptyLanes",
+    case when line = any(array(select name from new_account_turns)) then 0 else accounts end as "emptiedAccounts"
+  from
+    (select distinct line from visited) as given,
+    lateral (select count(distinct account)::int as accounts from account_ranks where line = given.line) as locked`,
+)
 
 /** True for the items of the row `lane`. The bound on `wake_at` is T3 in `turns.ts`. */
-const IN_LANE = `name = $1
+const IN_LANE = `name = lane.queue
   and status = 'ready'
   and account = lane.account
   and ${RANK_SQL} = lane.rank
@@ -107,7 +130,8 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
     select given.*, turns, least("fromAt", first_at) as from_at
     from
       rows from (
-        json_to_recordset($3::text::json) as (
+        json_to_recordset($1::text::json) as (
+          queue text, line text, claim_id text, declared_version int,
           account text, tenant text, rank int, key text, scope text, share int,
           "turnAt" timestamptz, "fromAt" timestamptz, "heldUntilMs" float8
         )
@@ -117,7 +141,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
         from (
           select ctid, from_at
           from hf.${table}_key_turn
-          where (name, account, key, tenant, rank) = ($7, given.account, given.key, given.tenant, given.rank)
+          where (name, account, key, tenant, rank) = (given.line, given.account, given.key, given.tenant, given.rank)
             and turn_at >= given."turnAt"
           order by turn_at
           limit ${TURNS_MAX}
@@ -128,7 +152,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
 
   -- Lock the oldest items of each lane. "share" is the number of slots that the lane was given.
   chosen as materialized (
-    select ordinality, rank, oldest.*
+    select ordinality, line, claim_id, declared_version, rank, oldest.*
     from
       lane,
       lateral (
@@ -139,7 +163,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
           -- Newer items count toward the share, so that this scan never runs through a backlog of
           -- them. Those exactly at "from_at" do not, because the next turn cannot begin after them
           -- while an item with the same time is waiting.
-          and (version <= $5::int or wake_at > lane.from_at)
+          and (version <= declared_version or wake_at > lane.from_at)
         order by wake_at, id
         limit share
         for no key update skip locked
@@ -151,18 +175,18 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
   claimed as (
     update hf.${table} as item
     set status = case when is_blocked then 'blocked' else 'running' end,
-      owner = case when not is_blocked then $2 end,
-      wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs('$6')} end,
+      owner = case when not is_blocked then claim_id end,
+      wake_at = case when is_blocked then ${BLOCKED_UNTIL} else ${inMs('$3')} end,
       started_at = case when is_blocked then started_at else clock_timestamp() end
     from chosen
     where item.ctid = row_address
-      and version <= $5::int
+      and version <= declared_version
       -- In a sharded service, this keeps the bucket from moving until the commit.
       and ${isHeldSql()}
       -- A restored shard can have old copies of items that have continued on another shard. It
       -- claims nothing until its buckets have been compared with those of the other shards.
       and (select hf.is_ownership_checked())
-    returning ordinality, name, tenant, id, account, key, owner, rank, bucket, version, failures, crashes,
+    returning line, ordinality, name, tenant, id, account, key, owner, rank, bucket, version, failures, crashes,
       error_code as "errorCode",
       ${ATTEMPT_SQL} as attempt,
       retried_ms as "retriedMs",
@@ -186,7 +210,7 @@ const nextItemSql = (table: string): string => `
       and id <> all(coalesce(ids, '{}'))
     order by wake_at
   ) as item
-  where version <= $5::int
+  where version <= declared_version
     or position > ${PASSED_MAX} and wake_at > lane.from_at
   order by wake_at
   limit 1`
@@ -199,7 +223,7 @@ const passedItemsSql = (table: string): string => `
     from hf.${table}
     where ${IN_LANE}
       and wake_at < coalesce(next_at, 'infinity')
-      and version > $5::int
+      and version > declared_version
     -- The order makes PostgreSQL use the index of ready items.
     order by wake_at
   ) as item`
@@ -230,7 +254,7 @@ const rotateLanesSql = (table: string): string => `
   -- key back, the turn lies in the future, and "held_by" lets a wakeup find it.
   new_key_turns as (
     insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, held_by, turn_at)
-    select $7, account, rank, tenant, key, next_at,
+    select line, account, rank, tenant, key, next_at,
       case when is_held then scope end,
       case
         when is_held then ${atMs('"heldUntilMs"')} + ${SHUFFLE_DELAY}
@@ -240,7 +264,7 @@ const rotateLanesSql = (table: string): string => `
     where next_at is not null
     -- The lanes that got the fewest slots are first next time.
     order by share, ordinality
-    returning account, rank, turn_at
+    returning name as line, account, rank, turn_at
   )`
 
 const rotateAccountsSql = (table: string): string => `
@@ -248,14 +272,14 @@ const rotateAccountsSql = (table: string): string => `
   visited as materialized (
     select *
     from rows from (
-      json_to_recordset($4::text::json) as (account text, "turnAt" timestamptz, "delayMs" float8)
+      json_to_recordset($2::text::json) as (line text, account text, "turnAt" timestamptz, "delayMs" float8)
     ) with ordinality
   ),
 
   -- Lock the turns of those accounts, and group them by rank. The turns of all ranks move together,
   -- so an account gains nothing by using several priorities.
   account_ranks as materialized (
-    select account, taken.*
+    select line, account, taken.*
     from
       visited as given,
       lateral (
@@ -263,7 +287,7 @@ const rotateAccountsSql = (table: string): string => `
         from (
           select ctid, rank, from_at
           from hf.${table}_account_turn
-          where name = $7
+          where name = given.line
             and account = given.account
             and turn_at >= given."turnAt"
           order by turn_at
@@ -283,18 +307,18 @@ const rotateAccountsSql = (table: string): string => `
   -- For each account and rank, find the earliest turn of a lane that exists after this statement.
   -- It is either a new turn, or the first one that this statement has not removed.
   first_key_turns as materialized (
-    select account, rank, min(turn_at) as from_at
+    select line, account, rank, min(turn_at) as from_at
     from (
       select *
       from new_key_turns
       union all
-      select account, rank, turn_at
+      select line, account, rank, turn_at
       from
         account_ranks,
         lateral (
           select turn_at
           from hf.${table}_key_turn
-          where (name, account, rank) = ($7, account_ranks.account, account_ranks.rank)
+          where (name, account, rank) = (account_ranks.line, account_ranks.account, account_ranks.rank)
             and turn_at >= first_at
             and ${USE_TURN_ORDER_INDEX}
             and ctid not in (select unnest(turns) from lane)
@@ -302,7 +326,7 @@ const rotateAccountsSql = (table: string): string => `
           limit 1
         ) as remaining
     ) as keys
-    group by account, rank
+    group by line, account, rank
   ),
 
   -- Add one turn for each account and rank that still has lanes, no earlier than its first lane.
@@ -310,19 +334,20 @@ const rotateAccountsSql = (table: string): string => `
   -- place, because "greatest" ignores null. So keys that are held back cost an account no turn.
   new_account_turns as (
     insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
-    select $7, account, rank, from_at,
+    select line, account, rank, from_at,
       greatest(from_at, "turnAt", ${afterMs('coalesce("delayMs", case when is_served then 0 end)')})
     from
-      first_key_turns join visited using (account),
-      lateral (select account = any(array(select account from claimed)) as is_served) as outcome
+      first_key_turns join visited using (line, account),
+      lateral (select (line, account) in (select line, account from claimed) as is_served) as outcome
     order by is_served, ordinality
+    returning name
   )`
 
 const addVersionTurnsSql = (table: string): string => `
   -- The new turn of a lane does not reach the items that were passed over, so they get another.
   version_key_turns as (
     insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
-    select ${versionLineSql('$1', 'newer_version')}, account, rank, tenant, key, newer_at, (select at from moment)
+    select ${versionLineSql('queue', 'newer_version')}, account, rank, tenant, key, newer_at, (select at from moment)
     from lane_after
     where newer_version is not null
     returning name, account, rank, turn_at

@@ -4,7 +4,7 @@
  * Only the turns of such a key are postponed, so its items cost nothing meanwhile. If a wakeup is
  * lost, the turns still come back by themselves (`limits.ts`).
  */
-import { type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
+import { type Database, inMs, queryAllByIndex, type Statement } from '../../db/index.ts'
 import type { QueueDefinition } from './kind.ts'
 
 /**
@@ -25,6 +25,11 @@ export function lockStatement(table: string, name: string): Statement {
     text: `select pg_advisory_xact_lock('hf.${table}'::regclass::oid::int, hashtext($1))`,
     params: [name],
   }
+}
+
+/** Sorts work by queue. Every transaction locks its queues in this order, so that none can deadlock. */
+export function inLockOrder<T extends { readonly queue: QueueDefinition }>(all: readonly T[]): T[] {
+  return all.toSorted((one, other) => (one.queue.name < other.queue.name ? -1 : 1))
 }
 
 /**
@@ -104,23 +109,23 @@ const recordSql = (table: string): string => `
   ),
   ${wakeSql(table)}`
 
-/** Updates the circuit breakers of keys, and wakes the keys. @throws HF_DB_* */
+/** Updates the circuit breakers of keys, and wakes the keys, in one round trip for all queues. @throws HF_DB_* */
 export async function recordOutcomes(
   database: Database,
   table: string,
-  { name, breaker }: QueueDefinition,
-  outcomes: readonly KeyOutcomes[],
+  ended: readonly { readonly queue: QueueDefinition; readonly outcomes: readonly KeyOutcomes[] }[],
 ): Promise<void> {
-  const params = [JSON.stringify(outcomes), breaker?.cooldownMs ?? 0]
-  await queryByIndex(
+  const statements = inLockOrder(ended).flatMap(({ queue, outcomes }) => [
     // A concurrent claim may have seen these items running, and be about to postpone their keys.
     // The lock makes the wakeup wait for that claim, so that it finds the postponed turns.
+    lockStatement(table, queue.name),
     {
-      queryAll: (statements) =>
-        database.queryAll([lockStatement(table, name), ...statements], LOCK_TIMEOUT),
+      text: recordSql(table),
+      params: [JSON.stringify(outcomes), queue.breaker?.cooldownMs ?? 0],
+      isPlannedOnce: true,
     },
-    { text: recordSql(table), params, isPlannedOnce: true },
-  )
+  ])
+  await queryAllByIndex({ queryAll: (all) => database.queryAll(all, LOCK_TIMEOUT) }, statements)
 }
 
 /** Returns the statement that sets or removes the rate of a scope, in the application's transaction. */

@@ -20,6 +20,8 @@ import type { AccountTurn, Lane } from './turns.ts'
 
 const ACCOUNT_RATIO = 0.75
 
+const PER_INSTANCE_DEFAULT = 20
+
 /**
  * How soon a worker checks a full limit again. It is not told when an item ends on another
  * instance, and that instance may not start a new one.
@@ -58,7 +60,7 @@ export function limitsOf(
   }
   return {
     name,
-    slots: concurrency.perInstance,
+    slots: concurrency.perInstance ?? PER_INSTANCE_DEFAULT,
     running: divide('concurrency', concurrency.max),
     runningPerKey: concurrency.maxPerKey ?? Infinity,
     starts: divide('rate', rate?.max),
@@ -140,17 +142,20 @@ export interface Allotment {
     /** Set if the account goes to the end of the line even if it gets nothing. */
     readonly delayMs: number | undefined
   })[]
-  /** If there are no turns, the time after which there may be some. */
-  readonly retryInMs: number
+  /** Set if `rate.max` is used up: the time before which no item can start, whatever happens. */
+  readonly rateLimitedMs?: number
+  /** True if `concurrency.max` items are running. */
+  readonly isFull?: boolean
 }
 
 /** Decides how many items to claim from each lane. */
 export function allot(limits: Limits, offer: Offer, usage: Usage): Allotment {
   const own = usage.running.filter(({ isIncoming }) => isIncoming !== true)
   const { starts = 0, freeAtMs = Infinity } = usage.scopes.get(limits.name) ?? {}
-  const retryInMs = Math.min(RECHECK_MS, starts < limits.starts ? Infinity : freeAtMs - usage.nowMs)
+  if (starts >= limits.starts)
+    return { lanes: [], accounts: [], rateLimitedMs: freeAtMs - usage.nowMs }
+  if (own.length >= limits.running) return { lanes: [], accounts: [], isFull: true }
   let free = Math.min(offer.slots, limits.running - own.length, limits.starts - starts)
-  if (free <= 0) return { lanes: [], accounts: [], retryInMs }
   const accounts = toCandidates(limits, offer, usage, own)
   let hasSuspect = false
   for (let open = accounts; free > 0;) {
@@ -174,7 +179,7 @@ export function allot(limits: Limits, offer: Offer, usage: Usage): Allotment {
     account.slots -= 1
     free -= 1
   }
-  return { ...toTurns(accounts), retryInMs }
+  return toTurns(accounts)
 }
 
 /** Lanes get their slots in order, one in each round, so the last lane always has the fewest. */
@@ -271,7 +276,7 @@ function roomOf(limits: Limits, { nowMs, scopes }: Usage, scope: string, running
 }
 
 /** Lists the lanes and the accounts whose turns the claim replaces. All others keep their rows. */
-function toTurns(candidates: readonly Candidate[]): Omit<Allotment, 'retryInMs'> {
+function toTurns(candidates: readonly Candidate[]): Allotment {
   const lastServed = candidates.findLastIndex(({ lanes }) => lanes.some(({ share }) => share > 0))
   const lanes = candidates
     .flatMap((each) => each.lanes)

@@ -24,7 +24,7 @@ export { deriveKey } from './idempotency-key.ts'
 export { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from './enqueue.ts'
 export { commitFenced, TRANSACTION_MS } from './fenced-commit.ts'
 export { WriteRetrier } from './write-retrier.ts'
-export { updateHeldSql } from './lease.ts'
+export { updateGroupSql, updateHeldSql } from './lease.ts'
 export { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from './tables.ts'
 export {
   addReceipts,

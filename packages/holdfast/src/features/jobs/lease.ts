@@ -7,7 +7,7 @@
  *       transaction commits before it or not at all.
  *   F2. It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { inMs, type Statement } from '../../db/index.ts'
+import { inMs, isHeldSql, type Statement } from '../../db/index.ts'
 import { appendRecordSql, type Lease, renewSql } from '../../execution/work/index.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
@@ -39,6 +39,10 @@ export function updateHeldSql(key: string, assignments: string, condition: strin
     returning case when status = 'canceled' then ${FAIL} end`
 }
 
+/** Returns the condition of every fence (F1, F2). */
+const isLeasedSql = (owner: string, commits: string): string =>
+  `job.owner = ${owner} and not job.is_canceled and job.commits >= ${commits}`
+
 /**
  * Returns a fence that also makes the given assignments.
  *
@@ -54,7 +58,7 @@ const fencedSql = (assignments: string): string =>
     '$1, $2, $3',
     `${SAVE_PROGRESS}, ${assignments}`,
     // The last condition gives $7 a type in the fences that do not renew the lease.
-    'job.owner = $4 and not job.is_canceled and job.commits >= $6 and $7::float8 > 0',
+    `${isLeasedSql('$4', '$6')} and $7::float8 > 0`,
   )
 
 /** True if the new checkpoint equals the stored one. Only a different checkpoint counts as progress. */
@@ -62,6 +66,10 @@ const IS_SAME = 'job.checkpoint::text is not distinct from $8::text'
 
 /** The assignments that end a job's lease and start its retention. */
 const END = `expires_at = ${inMs('job.retention_ms')}, owner = null, wake_at = null`
+
+/** Returns the assignments that complete a job. `result` is SQL for its JSON text. */
+const completeSql = (result: string): string =>
+  `status = 'completed', result = ${result}::json, checkpoint = null, error = null, ${END}`
 
 /** Stores the number of failures `$9` and the record `$10`. A repetition of the write adds no second record. */
 const COUNT_FAILURE = `failures = $9,
@@ -76,9 +84,7 @@ const FENCES = {
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
-  complete: fencedSql(
-    `status = 'completed', result = $8::text::json, checkpoint = null, error = null, ${END}`,
-  ),
+  complete: fencedSql(completeSql('$8::text')),
   giveUp: fencedSql(`${RENEW}, final_error = $8, ${COUNT_FAILURE}`),
   countFailure: fencedSql(`${RENEW}, error = $8, ${COUNT_FAILURE},
     setback_at = now(),
@@ -115,4 +121,41 @@ export function fence(lease: JobLease, [kind, ...values]: FencedChange): Stateme
   const { name, tenant, id, owner, progress, commits, leaseMs } = lease
   const params = [name, tenant, id, owner, progress, commits, leaseMs, ...values]
   return { text: FENCES[kind], params, isPlannedOnce: true }
+}
+
+/**
+ * Returns the statement of a `GroupCommit` on `hf.job`. `columns` defines the fields of a write, which include the
+ * primary key. The other arguments refer to a write as `given`, and to its row as `job`.
+ */
+export function updateGroupSql(columns: string, assignments: string, condition: string): string {
+  return `
+    update hf.job as job
+    set ${assignments}
+    from
+      rows from (json_to_recordset($1::text::json) as (${columns})) with ordinality as given,
+      lateral (
+        select ctid
+        from hf.job
+        where (name, tenant, id) = (given.name, given.tenant, given.id)
+        for no key update skip locked
+      ) as locked
+    where job.ctid = locked.ctid
+      and ${condition}
+      and ${isHeldSql('job.bucket')}
+    returning ordinality::int as position`
+}
+
+/** The fence `complete` for a group of writes from `toCompletion`. */
+export const COMPLETE_GROUP: string = updateGroupSql(
+  'name text, tenant text, id uuid, owner text, commits int, progress text, result text',
+  `progress = coalesce(given.progress::jsonb, job.progress), ${completeSql('given.result')}`,
+  `${isLeasedSql('given.owner', 'given.commits')}
+    -- A job that wakes its parent would wait for the parent's row.
+    and job.parent->>'wakes' is distinct from 'always'`,
+)
+
+/** Returns the write that completes a job in a group. `result` is JSON. */
+export function toCompletion(lease: JobLease, result: string | null): string {
+  const { name, tenant, id, owner, commits, progress } = lease
+  return JSON.stringify({ name, tenant, id, owner, commits, progress, result })
 }

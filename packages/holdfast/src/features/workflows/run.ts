@@ -64,7 +64,7 @@ import { runAsCaller } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
 import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
-import { readInbox, readJournal, type Save, toSave, toStatements } from './store.ts'
+import { readInbox, readJournal, type Save, toGroupWrite, toSave, toStatements } from './store.ts'
 import { toJournal } from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
@@ -439,7 +439,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const isAlone =
       save.statements.length > 0 ||
       (claimed.parent !== null && save.row.next_status === 'completed')
-    if (!isAlone && (await this.#runtime.groupCommit.save(save))) return true
+    if (!isAlone && (await this.#runtime.groupCommit.write(toGroupWrite(save)))) return true
     try {
       const statements = this.#statementsOf(save)
       const results = await this.#retrier.persist(() =>

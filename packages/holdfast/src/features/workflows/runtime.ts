@@ -1,6 +1,7 @@
 /**
  * Gives the handlers of a running service access to its workflows, and connects them to the workers.
  */
+import { GroupCommit } from '../../execution/work/index.ts'
 import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
@@ -24,8 +25,8 @@ import {
   storeEvent,
   type WithWorkflow,
 } from './client.ts'
-import { GroupCommit } from './group-commit.ts'
 import { JournalCache } from './journal-cache.ts'
+import { SAVE_GROUP } from './store.ts'
 import { workflowValues } from './values.ts'
 
 /** The growing interval at which `wait` polls, which is how it notices a run that ends in another process. */
@@ -59,7 +60,7 @@ export class WorkflowRuntime {
 
   constructor(context: ServiceContext) {
     this.jobs = jobRuntimeOf(context)
-    this.groupCommit = new GroupCommit(context.database)
+    this.groupCommit = new GroupCommit(context.database, SAVE_GROUP)
   }
 
   /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */

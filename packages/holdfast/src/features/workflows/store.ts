@@ -11,17 +11,10 @@
  *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
  */
 import { hash } from 'node:crypto'
-import {
-  atMs,
-  type Database,
-  inMs,
-  isHeldSql,
-  queryByIndex,
-  type Statement,
-} from '../../db/index.ts'
+import { atMs, type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
 import type { Lease } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
-import { updateHeldSql } from '../jobs/index.ts'
+import { updateGroupSql, updateHeldSql } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
@@ -381,44 +374,21 @@ export function toStatements({ row, statements }: Save): readonly Statement[] {
 
 const field = (column: keyof Row): string => `given.${column}`
 
-/** Applies the saves of several runs, and skips those whose rows are locked. $1 is a JSON array of `Row`. */
-const SAVE_GROUP = `
-  update hf.job as job
-  set ${assignmentsSql(field)}
-  from json_to_recordset($1::text::json) as given(${COLUMNS.map((each) => `${each} ${TYPES[each]}`).join(', ')}),
-    lateral (
-      select ctid
-      from hf.job
-      where (name, tenant, id) = (given.name, given.tenant, given.id)
-      for no key update skip locked
-    ) as locked
-  where job.ctid = locked.ctid
-    and ${guardSql(field)}
+/** The statement of the `GroupCommit` for saves. */
+export const SAVE_GROUP: string = updateGroupSql(
+  COLUMNS.map((each) => `${each} ${TYPES[each]}`).join(', '),
+  assignmentsSql(field),
+  `${guardSql(field)}
     -- A run that is woken as it ends is saved alone, because that save also reads the events that are left over.
-    and (given.next_status <> 'completed' or job.wakes = given.seen_wakes)
-    and ${isHeldSql('job.bucket')}
-  returning given.id::text, given.owner`
+    and (given.next_status <> 'completed' or job.wakes = given.seen_wakes)`,
+)
 
-/** Applies the saves whose rows are not locked, with one commit, and returns them. No save may have `statements`. */
-export async function saveGroup<S extends Save>(
-  database: Database,
-  saves: readonly S[],
-): Promise<S[]> {
+/** Returns a save as a write of `SAVE_GROUP`. It must have no `statements`. */
+export function toGroupWrite({ row }: Save): string {
   // The checkpoint is spliced in as the JSON that it already is. Escaping it as a string, and unescaping it
   // in PostgreSQL, would cost more than the rest of the row.
-  const texts = saves.map(
-    ({ row: { checkpoint, ...rest } }) =>
-      `${JSON.stringify(rest).slice(0, -1)},"checkpoint":${checkpoint}}`,
-  )
-  const params = [`[${texts.join()}]`]
-  const { rows } = await queryByIndex<Row>(database, {
-    text: SAVE_GROUP,
-    params,
-    isPlannedOnce: true,
-  })
-  return saves.filter(({ row }) =>
-    rows.some(({ id, owner }) => id === row.id && owner === row.owner),
-  )
+  const rest = JSON.stringify({ ...row, checkpoint: undefined })
+  return `${rest.slice(0, -1)},"checkpoint":${row.checkpoint}}`
 }
 
 /**
