@@ -41,7 +41,7 @@ export interface WorkerOptions
    * that runs the fewest. Among several names, one gets at most three quarters of the slots that the others are not
    * using, so it cannot shut them out if it hangs.
    *
-   * @defaultValue 100, with 20 for each name. It grows to four thirds of the sum of all `concurrency.perInstance`.
+   * @defaultValue 100, with 20 for each name. It grows by four thirds of each `concurrency.perInstance`.
    */
   readonly concurrency?: number | undefined
 }

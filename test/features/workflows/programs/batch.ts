@@ -117,7 +117,7 @@ export async function runBatch(
     await readCommitted()
     for (const ledger of ledgers)
       for (const each of listCoverage(ledger)) coverage.set(`${ledger.root} ${each}`, each)
-    return findViolations(ledgers, isReliable)
+    return findViolations(ledgers, { isPunctual, isReliable })
   }
 
   const coverage = new Map<string, string>()

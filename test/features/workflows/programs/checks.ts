@@ -3,7 +3,7 @@
  */
 import { EFFECT_RULES } from './effect-rules.ts'
 import { ENDING_RULES } from './ending-rules.ts'
-import type { Ledger } from './ledger.ts'
+import type { Ledger, Timing } from './ledger.ts'
 import { REPAIR_RULES } from './repair-rules.ts'
 import { VALUE_RULES } from './value-rules.ts'
 
@@ -15,14 +15,14 @@ export interface Violation {
 }
 
 /** Returns the first violation of each rule in each ledger. */
-export function findViolations(ledgers: readonly Ledger[], isReliable: boolean): Violation[] {
+export function findViolations(ledgers: readonly Ledger[], timing: Timing): Violation[] {
   const rules = Object.entries({
     ...EFFECT_RULES,
     ...VALUE_RULES,
     ...ENDING_RULES,
     ...REPAIR_RULES,
   })
-  const context = { isReliable, keys: new Map<string, string>() }
+  const context = { ...timing, keys: new Map<string, string>() }
   return ledgers.flatMap((ledger) =>
     rules.flatMap(([rule, check]) => {
       const [detail] = check(ledger, context)

@@ -219,14 +219,16 @@ export class Ledger {
   }
 }
 
-/**
- * Rules by their statements. Each yields its violations. `isReliable` says that no worker had a fault or was late, and
- * `keys` has the owner of each idempotency key in the batch.
- */
+/** What the rules may assume about the workers of a batch. */
+export interface Timing {
+  /** True if only the batch's own faults can delay a worker, which needs virtual time. */
+  readonly isPunctual: boolean
+  /** True if no worker had a fault or was late. */
+  readonly isReliable: boolean
+}
+
+/** Rules by their statements. Each yields its violations. `keys` has the owner of each idempotency key in the batch. */
 export type Rules = Record<
   string,
-  (
-    ledger: Ledger,
-    batch: { readonly isReliable: boolean; readonly keys: Map<string, string> },
-  ) => Iterable<string>
+  (ledger: Ledger, batch: Timing & { readonly keys: Map<string, string> }) => Iterable<string>
 >

@@ -72,9 +72,12 @@ export const VALUE_RULES: Rules = {
     }
   },
 
-  *'a payout that may have happened never reaches a catch'(ledger) {
+  *'a payout that may have happened never reaches a catch'(ledger, { isPunctual }) {
     for (const { path, value, number } of ledger.notes('received')) {
       if (value.startsWith('ok')) continue
+      // A `fanOut` fails for one child while the others still run, so one can pay before a late worker has passed on
+      // the error. The function is then rewound before its `catch` runs a step, which the last loop checks.
+      if (!isPunctual && ledger.statements.get(path)?.kind === 'fanOut') continue
       for (const payout of ledger.payouts(path, number))
         yield `${path} has thrown after line ${payout.number}`
       for (const [each, all] of Map.groupBy(

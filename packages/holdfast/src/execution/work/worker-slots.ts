@@ -14,13 +14,13 @@ const QUEUE_RATIO = 0.75
 
 const SLOTS_DEFAULT = 100
 
-/** Bounds the slots that are handed out at once, and so the items that one statement claims. */
+/** Bounds the slots that are handed out at once. */
 const GRANTED_MAX = 500
 
-/** Returns the default size of a worker, which lets all queues with a declared `perInstance` reach it together. */
+/** Returns the default size of a worker, which has additional room for each declared `perInstance`. */
 export function defaultSlots(declared: readonly number[]): number {
   const sum = declared.reduce((total, each) => total + each, 0)
-  return Math.max(SLOTS_DEFAULT, Math.ceil(sum / QUEUE_RATIO))
+  return SLOTS_DEFAULT + Math.ceil(sum / QUEUE_RATIO)
 }
 
 /** A queue, as far as its slots are concerned. */
@@ -48,6 +48,12 @@ export class WorkerSlots<Queue extends SlotUser> {
   withRoom(queues: readonly Queue[]): Queue[] {
     const free = this.#countFree()
     return queues.filter((each) => this.#mayGrow(each.usedSlots, free) && each.freeSlots > 0)
+  }
+
+  /** Returns the other queues. */
+  withoutRoom(queues: readonly Queue[]): Queue[] {
+    const open = new Set(this.withRoom(queues))
+    return queues.filter((each) => !open.has(each))
   }
 
   /** Returns the slots for each of the `waiting` queues that gets any. */

@@ -1,0 +1,31 @@
+/**
+ * Each job made the worker read the turns of a backlog that could not start.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { job } from 'holdfast'
+import { range } from '../../../conformance/work-queue/rig.ts'
+import { hang, startCountedWorker } from '../counted-worker.ts'
+
+for (const limits of [{ rate: { max: 1, per: '1h' } }, { concurrency: { max: 1 } }] as const)
+  test(`a job reads at most 120 rows beside 1,000 that wait for ${JSON.stringify(limits)}`, async () => {
+    let done = 0
+    const mail = job({ name: 'mail', run: () => void (done += 1) })
+    const sync = job({ name: 'sync', ...limits, run: hang })
+    await using rig = await startCountedWorker([mail, sync])
+    await rig.jobs.enqueue(sync, 0)
+    await rig.time.notify()
+    for (const n of range(1_000)) await rig.jobs.enqueue(sync, n)
+    await rig.time.notify()
+
+    const rows = await rig.count('seq_tup_read + idx_tup_fetch', async () => {
+      for (const n of range(10)) {
+        await rig.jobs.enqueue(mail, n)
+        await rig.time.notify()
+        await rig.time.advance(50)
+      }
+    })
+
+    assert.equal(done, 10)
+    assert.ok(rows / done <= 120, `${rows / done} rows`)
+  })
