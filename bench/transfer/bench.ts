@@ -19,7 +19,7 @@ import { startPostgres } from '../method/postgres.ts'
 import { generateSigningKey } from './production.ts'
 import { startTransfers, transferMetrics, type Variant } from './sampler.ts'
 
-const PROXY = new URL('./delay-proxy.ts', import.meta.url)
+const PROXY = new URL('../method/delay-proxy.ts', import.meta.url)
 
 const DELAY_MS = 1
 

@@ -6,8 +6,8 @@
  * serves its sockets. `takeDelay` reports how long the chunks were really held.
  */
 import { connect, createServer, type Socket } from 'node:net'
-import { serve } from '../method/child.ts'
-import { freePort } from '../method/port.ts'
+import { serve } from './child.ts'
+import { freePort } from './port.ts'
 
 const SLEEP_STEP_MS = 0.1
 
