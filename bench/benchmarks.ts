@@ -14,6 +14,7 @@ import { pooler } from './pooler/bench.ts'
 import { workflows } from './workflows/bench.ts'
 import { scale } from './scale/bench.ts'
 import { shards } from './shards/bench.ts'
+import { queueBenchmarks } from './queue/bench.ts'
 import { sim } from './sim/bench.ts'
 import { readModel } from './streams/read-model.ts'
 import { replicaReads } from './streams/replica-reads.ts'
@@ -35,6 +36,7 @@ export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
     kafka,
     consumers,
     workflows,
+    ...queueBenchmarks,
     jobs,
     'old-snapshot': oldSnapshot,
     streams,

@@ -2,28 +2,52 @@
 import type { Comparison } from './method/page.ts'
 
 const BY_HAND = { subject: 'fastify + pg' }
+const POSTGRES_QUEUES = [
+  against('Graphile Worker', 'graphile-worker'),
+  against('pg-boss', 'pg-boss'),
+]
+const ALL_QUEUES = [...POSTGRES_QUEUES, against('BullMQ', 'bullmq')]
+
+function against(label: string, subject: string): Comparison['rows'][number] {
+  return { label: `against ${label}`, subject: 'holdfast', reference: { subject } }
+}
 
 /** The comparisons, in the order of the chart. */
 export const comparisons: readonly Comparison[] = [
+  {
+    title: 'A transaction that enqueues a job',
+    benchmark: 'enqueue',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: ALL_QUEUES,
+  },
+  {
+    title: 'The same with commits of 5 ms',
+    benchmark: 'enqueue-slow-commit',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [...POSTGRES_QUEUES, against('pg-boss without NOTIFY', 'pg-boss, polling')],
+  },
+  {
+    title: 'A backlog of jobs that do nothing',
+    benchmark: 'drain',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: ALL_QUEUES,
+  },
+  {
+    title: 'A backlog of jobs that write a row exactly once',
+    benchmark: 'drain-write',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: ALL_QUEUES,
+  },
   {
     title: 'An order and its job',
     benchmark: 'jobs',
     rate: 'rate',
     cpu: 'totalUs',
-    rows: [
-      { label: 'against pg-boss', subject: 'holdfast', reference: { subject: 'pg-boss' } },
-      {
-        label: 'against Graphile Worker',
-        subject: 'holdfast',
-        reference: { subject: 'graphile-worker' },
-      },
-      { label: 'against DBOS', subject: 'holdfast', reference: { subject: 'dbos' } },
-      {
-        label: 'against BullMQ',
-        subject: 'holdfast',
-        reference: { subject: 'bullmq, not transactional' },
-      },
-    ],
+    rows: [against('DBOS', 'dbos')],
   },
   {
     title: 'A workflow of three local steps',

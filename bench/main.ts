@@ -1,6 +1,6 @@
 /** The command line of `npm run bench`. See `README.md` for the options. */
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, matchesGlob } from 'node:path'
 import { parseArgs } from 'node:util'
 import { benchmarks } from './benchmarks.ts'
 import type { Benchmark } from './method/benchmark.ts'
@@ -81,9 +81,10 @@ function parseOptions() {
     throw new Error(`--save needs at least ${ROUNDS} rounds, without --only or --profile.`)
   }
   const allNames = [...benchmarks.keys()]
-  const names = (positionals.length === 0 ? ['all'] : positionals).flatMap((name) =>
-    name === 'all' ? allNames : name,
-  )
+  const names = (positionals.length === 0 ? ['all'] : positionals).flatMap((pattern) => {
+    const matches = allNames.filter((name) => pattern === 'all' || matchesGlob(name, pattern))
+    return matches.length > 0 ? matches : pattern
+  })
   const selected = names.map((name) => {
     const benchmark = benchmarks.get(name)
     if (benchmark === undefined) {

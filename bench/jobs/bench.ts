@@ -1,8 +1,9 @@
 /**
  * `jobs`: commits an order together with a job, which then writes one shipment to the same database.
+ *
+ * It shows whether a service slows down with a long queue or an old snapshot. `../queue` compares the job queues.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RedisServer } from '../../test/support/redis-server.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
@@ -14,29 +15,21 @@ const WORKER = new URL('./worker.ts', import.meta.url)
 
 const BURST_MS = 1_500
 const JOBS_UNDER_SNAPSHOT = 100_000
-/** The peers mark their jobs as complete after the last handler has run. */
+/** DBOS marks its jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
 
 /** The benchmark of jobs. */
 export const jobs: Benchmark = {
   description: `${PRODUCERS} producers commit orders with jobs, until every job has committed its write`,
-  metrics: [
-    { name: 'rate', unit: 'jobs/s, end to end', better: 'higher' },
-    ...cpuMetrics('job'),
-    { name: 'startMs', unit: 'ms from commit to start at p50, one job at a time', better: 'lower' },
-  ],
+  metrics: [{ name: 'rate', unit: 'jobs/s, end to end', better: 'higher' }, ...cpuMetrics('job')],
   samplesPerRound: 1,
   usesPeers: true,
   subjects: [
     subject('dbos', 'peer'),
-    subject('pg-boss', 'peer'),
-    subject('graphile-worker', 'peer'),
     subject('holdfast', 'other'),
     subject('holdfast, million waiting', 'other'),
     subject('holdfast, 10,000 tenants waiting', 'other'),
     subject('holdfast, old snapshot', 'other'),
-    subject('holdfast, defer', 'other'),
-    subject('bullmq, not transactional', 'other'),
   ],
 }
 
@@ -47,10 +40,7 @@ function subject(name: string, role: Role): Subject {
     async start(resources) {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const url = await postgres.fresh('shop')
-      const redis = name.startsWith('bullmq')
-        ? resources.adopt(await RedisServer.start(), (server) => server.stop())
-        : undefined
-      const child = await startChild(resources, WORKER, [name, url, redis?.url ?? ''])
+      const child = await startChild(resources, WORKER, [name, url])
       const burst: Burst = (ms) => child.run('burst', ms)
       const finishLoad = async (): Promise<void> => {
         await sleep(CLEANUP_MS)
@@ -69,9 +59,8 @@ function subject(name: string, role: Role): Subject {
         child.resume()
         await rampUp(burst)
         const sample = await measureCpu([postgres], () => burst(BURST_MS))
-        const latency = name.includes('waiting') ? {} : await child.run('oneAtATime')
         await finishLoad()
-        return { ...sample, ...latency }
+        return sample
       }
     },
   }

@@ -11,14 +11,10 @@ import {
 import { execute } from '../method/postgres.ts'
 import { benchClient, createServiceStarter, noMigrations, post } from '../method/services.ts'
 
-/** Starts a queue. The callbacks are called when a job's write has committed, and when its function starts. */
-export type StartQueue = (
-  servers: Databases & { readonly redis: string },
-  onCompleted: () => void,
-  onStarted: () => void,
-) => Promise<Pipeline>
+/** Starts a queue. The callback is called when a job's write has committed. */
+export type StartQueue = (servers: Databases, onCompleted: () => void) => Promise<Pipeline>
 
-/** The peers also fetch 100 jobs or more at a time. */
+/** DBOS also runs 100 jobs at a time. */
 const SLOTS = 100
 
 const Order = z.object({ orderId: z.string() })
@@ -30,12 +26,8 @@ const insertBacklog = (count: number, tenants: number): string => `
   from generate_series(1, ${count}) as n, concat(n % nullif(${tenants}, 0)) as tenant`
 
 /** With a backlog, each new job lets the oldest one finish, so that the queue keeps its length. */
-export function holdfastQueue(
-  writes: 'query' | 'defer',
-  backlog: number,
-  tenants: number,
-): StartQueue {
-  return async ({ source }, onJobCompleted, onStarted) => {
+export function holdfastQueue(backlog: number, tenants: number): StartQueue {
+  return async ({ source }, onJobCompleted) => {
     const waiting: (() => void)[] = []
     let permits = backlog === 0 ? Infinity : 0
     const ship = job(shop, noMigrations, {
@@ -43,11 +35,10 @@ export function holdfastQueue(
       input: Order,
       concurrency: { perInstance: SLOTS },
       async run({ input, complete }) {
-        onStarted()
         permits -= 1
         if (permits < 0) await new Promise<void>((resolve) => waiting.push(resolve))
         return complete(async ({ tx }) => {
-          await tx[writes]('insert into shipments values ($1)', [input.orderId])
+          await tx.query('insert into shipments values ($1)', [input.orderId])
         })
       },
     })
@@ -55,14 +46,14 @@ export function holdfastQueue(
       jobs: [ship],
       handlers: {
         async place({ tx, jobs, input }) {
-          await tx[writes]("insert into orders values ($1, 'ada', 500)", [input.orderId])
+          await tx.query("insert into orders values ($1, 'ada', 500)", [input.orderId])
           await jobs.enqueue(ship, input)
         },
       },
     })
     const host = await createServiceStarter({
       system: system('bench', { services: [shopService], clients: [benchClient(shop)] }),
-      // The peers have this many connections for producers and handlers, and more for their queues.
+      // DBOS has this many connections for producers and handlers, and more for its queue.
       poolSize: 2 * PRODUCERS,
       onConsumed() {},
       onJobCompleted,

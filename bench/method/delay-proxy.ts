@@ -9,9 +9,9 @@ import { connect, createServer, type Socket } from 'node:net'
 import { serve } from './child.ts'
 import { freePort } from './port.ts'
 
-const SLEEP_STEP_MS = 0.1
-
 const [serverPort = 0, delayMs = 0] = process.argv.slice(2).map(Number)
+/** Each step costs CPU time, so a long delay takes longer steps. */
+const sleepStepMs = Math.max(0.1, delayMs / 50)
 
 const held: { readonly server: Socket; readonly chunk: Buffer; readonly sinceMs: number }[] = []
 const neverNotified = new Int32Array(new SharedArrayBuffer(4))
@@ -29,7 +29,7 @@ function releaseDue(): void {
 }
 
 function sleepAndRelease(): void {
-  Atomics.wait(neverNotified, 0, 0, SLEEP_STEP_MS)
+  Atomics.wait(neverNotified, 0, 0, sleepStepMs)
   releaseDue()
   if (held.length > 0) setImmediate(sleepAndRelease)
 }

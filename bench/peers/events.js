@@ -12,11 +12,11 @@ const CONSUME = `with fresh as (
   insert into shipments select event_id from fresh`
 
 export const pipelines = {
-  async 'graphile-worker'({ source, target }, onConsumed, onStarted) {
+  async 'graphile-worker'({ source, target }, onConsumed) {
     const { Logger, run, runMigrations } = await import('graphile-worker')
     const logger = new Logger(() => () => {})
     await runMigrations({ connectionString: source, logger })
-    const consume = createConsumer(target, onConsumed, onStarted)
+    const consume = createConsumer(target, onConsumed)
     const worker = { localQueue: { size: 500 }, completeJobBatchDelay: 0 }
     await run({
       connectionString: source,
@@ -36,13 +36,13 @@ export const pipelines = {
     }
   },
 
-  async 'pg-boss'({ source, target }, onConsumed, onStarted) {
+  async 'pg-boss'({ source, target }, onConsumed) {
     const { PgBoss } = await import('pg-boss')
     const boss = new PgBoss({ connectionString: source, max: 20, useListenNotify: true })
     boss.on('error', (error) => console.error(error.message))
     await boss.start()
     await boss.createQueue('placed', { notify: true })
-    const consume = createConsumer(target, onConsumed, onStarted)
+    const consume = createConsumer(target, onConsumed)
     const settings = {
       batchSize: 100,
       burstWhenBatchFull: true,
@@ -63,7 +63,7 @@ export const pipelines = {
     }
   },
 
-  async 'pg-transactional-outbox'({ source, target }, onConsumed, onStarted) {
+  async 'pg-transactional-outbox'({ source, target }, onConsumed) {
     const outbox = await import('pg-transactional-outbox')
     const config = outboxConfig(source)
     const admin = new Client({ connectionString: source })
@@ -74,7 +74,7 @@ export const pipelines = {
     await admin.query(DatabaseSetup.createPollingFunction(setup))
     await admin.query(DatabaseSetup.setupPollingIndexes(setup))
     await admin.end()
-    const consume = createConsumer(target, onConsumed, onStarted)
+    const consume = createConsumer(target, onConsumed)
     const silent = outbox.getDisabledLogger()
     const handle = async ({ payload }) => consume(payload.orderId)
     outbox.initializePollingMessageListener(config, { handle }, silent)
@@ -97,29 +97,10 @@ export const pipelines = {
     }
   },
 
-  /** Only for reference: a crash between the order and `add` loses the job. */
-  async 'bullmq, not transactional'({ source, target, redis }, onConsumed, onStarted) {
-    const { Queue, Worker } = await import('bullmq')
-    const consume = createConsumer(target, onConsumed, onStarted)
-    const connection = { url: redis }
-    const queue = new Queue('placed', { connection })
-    await new Worker('placed', ({ data }) => consume(data.orderId), {
-      connection,
-      concurrency: 100,
-    }).waitUntilReady()
-    const producers = new Pool({ connectionString: source, max: PRODUCERS })
-    return {
-      async send(orderId) {
-        await producers.query({ name: 'order', text: ORDER, values: [orderId] })
-        await queue.add('placed', { orderId })
-      },
-    }
-  },
-
-  async dbos({ source, target }, onConsumed, onStarted) {
+  async dbos({ source, target }, onConsumed) {
     const { DBOS, DBOSClient } = await import('@dbos-inc/dbos-sdk')
     DBOS.setConfig({ name: 'bench', systemDatabaseUrl: source, logLevel: 'error' })
-    const consume = createConsumer(target, onConsumed, onStarted)
+    const consume = createConsumer(target, onConsumed)
     DBOS.registerWorkflow((orderId) => consume(orderId), { name: 'placed' })
     await DBOS.launch()
     await DBOS.registerQueue('orders', { workerConcurrency: 100, minPollingIntervalMs: 10 })
@@ -186,10 +167,9 @@ function outboxSetup(source, { settings }) {
   }
 }
 
-function createConsumer(target, onConsumed, onStarted) {
+function createConsumer(target, onConsumed) {
   const pool = new Pool({ connectionString: target, max: PRODUCERS })
   return async (orderId) => {
-    onStarted?.()
     const { rowCount } = await pool.query({ name: 'consume', text: CONSUME, values: [orderId] })
     if (rowCount > 0) onConsumed(orderId)
   }

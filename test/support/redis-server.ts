@@ -36,6 +36,10 @@ export class RedisServer {
     return server
   }
 
+  get pid(): number {
+    return this.#process?.pid ?? assert.fail('redis-server has not started')
+  }
+
   get url(): string {
     return `redis://127.0.0.1:${this.#port}`
   }

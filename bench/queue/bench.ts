@@ -1,0 +1,25 @@
+/** The benchmarks of the job queue as a library. Each variant is a benchmark, so that it can be run and saved alone. */
+import type { Benchmark } from '../method/benchmark.ts'
+import { drain } from './drain.ts'
+import { enqueue } from './enqueue.ts'
+import { jobLatency } from './latency.ts'
+import { jobWorkers } from './scale-out.ts'
+
+const POOLER = { hasPooler: true }
+const DELAY = { delayMs: 20 }
+
+/** The benchmarks by name. Slower variants of `drain` have smaller backlogs. */
+export const queueBenchmarks: Readonly<Record<string, Benchmark>> = {
+  enqueue: enqueue({}),
+  'enqueue-slow-commit': enqueue({ commitMs: 5 }),
+  'enqueue-pooler': enqueue(POOLER),
+  'enqueue-delay': enqueue(DELAY),
+  drain: drain(400, {}),
+  'drain-write': drain(70, { writesRow: true }),
+  'drain-pooler': drain(200, POOLER),
+  'drain-delay': drain(100, DELAY),
+  'job-latency': jobLatency({}),
+  'job-latency-pooler': jobLatency(POOLER),
+  'job-latency-delay': jobLatency(DELAY),
+  'job-workers': jobWorkers,
+}

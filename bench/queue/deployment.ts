@@ -1,0 +1,115 @@
+/** Starts the servers and the processes of one subject of the queue benchmarks. */
+import { startPgBouncer } from '../../test/support/pgbouncer.ts'
+import { RedisServer } from '../../test/support/redis-server.ts'
+import { installTool } from '../../tools/test/install-servers.ts'
+import { INBOX_TABLE, ORDERS_TABLE, SHIPMENTS_TABLE } from '../events/pipeline.ts'
+import { type Metric, type Role, valueOf } from '../method/benchmark.ts'
+import { type Child, startChild } from '../method/child.ts'
+import { execute, startPostgres } from '../method/postgres.ts'
+import { cpuMetrics } from '../method/server-cpu.ts'
+import { type Settings, WORKER_POOL_SIZE } from './library.ts'
+
+const PROXY = new URL('../method/delay-proxy.ts', import.meta.url)
+const PRODUCER = new URL('./producer.ts', import.meta.url)
+const WORKER = new URL('./worker.ts', import.meta.url)
+
+/** How a variant differs from no-op jobs on a direct connection to a local server. */
+export interface Variant {
+  readonly hasPooler?: boolean
+  /** Added to each round trip. */
+  readonly delayMs?: number
+  /** Added to each flush of PostgreSQL's log. Concurrent commits share a flush, as they do on a slow disk. */
+  readonly commitMs?: number
+  readonly writesRow?: boolean
+}
+
+/** The running servers of a subject. The producer creates the queue's tables, so it must start first. */
+export interface Deployment {
+  readonly directUrl: string
+  /** The processes whose CPU time is counted. The delay proxy is not among them. */
+  readonly servers: readonly { readonly pid: number }[]
+  startProducer(options: { readonly isDelayed: boolean }): Promise<Child>
+  startWorker(): Promise<Child>
+}
+
+/** The CPU time of Node and of `Deployment.servers`. */
+export const CPU_METRICS: readonly Metric[] = cpuMetrics('job', 'the servers')
+
+/** Returns the end of a benchmark's description. */
+export function describeVariant({ hasPooler, delayMs, commitMs }: Variant): string {
+  return [
+    hasPooler ? ', through PgBouncer' : '',
+    delayMs ? `, with ${delayMs} ms per round trip` : '',
+    commitMs ? `, with ${commitMs} ms per commit` : '',
+  ].join('')
+}
+
+/** Returns the roles by subject. Only PostgreSQL queues are peers. BullMQ is omitted if only PostgreSQL is affected. */
+export function queueRoles({ hasPooler, commitMs }: Variant): Readonly<Record<string, Role>> {
+  return {
+    'pg-boss': 'peer',
+    'graphile-worker': 'peer',
+    holdfast: 'other',
+    ...(!hasPooler && !commitMs && { bullmq: 'other' }),
+  }
+}
+
+/** Starts the servers that a subject needs in a variant. */
+export async function deploy(
+  resources: AsyncDisposableStack,
+  subject: string,
+  { hasPooler = false, delayMs = 0, commitMs = 0, writesRow = false }: Variant,
+): Promise<Deployment> {
+  const postgres = resources.adopt(
+    await startPostgres([`commit_delay=${1_000 * commitMs}`, 'commit_siblings=0']),
+    (server) => server.stop(),
+  )
+  const directUrl = await postgres.fresh('shop')
+  await execute(directUrl, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
+  const pooler = hasPooler ? resources.use(await startPooler(directUrl)) : undefined
+  const redis =
+    subject === 'bullmq'
+      ? resources.adopt(await RedisServer.start(['--appendfsync', 'everysec']), (server) =>
+          server.stop(),
+        )
+      : undefined
+  const local: Settings = {
+    subject,
+    url: pooler?.through(directUrl) ?? directUrl,
+    directUrl,
+    listenUrl: pooler && directUrl,
+    redisUrl: redis?.url,
+    isDelayed: false,
+    writesRow,
+  }
+  const delayed: Settings = {
+    ...local,
+    isDelayed: delayMs > 0,
+    url: await addDelay(resources, local.url, delayMs),
+    redisUrl: redis && (await addDelay(resources, redis.url, delayMs)),
+  }
+  return {
+    directUrl,
+    servers: [postgres, pooler, redis].filter((server) => server !== undefined),
+    startProducer: ({ isDelayed }) =>
+      startChild(resources, PRODUCER, [JSON.stringify(isDelayed ? delayed : local)]),
+    startWorker: () => startChild(resources, WORKER, [JSON.stringify(delayed)]),
+  }
+}
+
+/** By default, starts PgBouncer 1.24, which supports prepared statements. */
+function startPooler(url: string): ReturnType<typeof startPgBouncer> {
+  process.env['TEST_PGBOUNCER'] ??= installTool('pgbouncer-trixie')
+  return startPgBouncer([url], 'transaction', [`default_pool_size = ${WORKER_POOL_SIZE}`])
+}
+
+/** Returns a URL that reaches the same server with a delay in each round trip. */
+export async function addDelay(
+  resources: AsyncDisposableStack,
+  url: string,
+  delayMs: number,
+): Promise<string> {
+  if (delayMs === 0) return url
+  const proxy = await startChild(resources, PROXY, [new URL(url).port, String(delayMs)])
+  return Object.assign(new URL(url), { port: valueOf(await proxy.run('port'), 'port') }).href
+}

@@ -1,0 +1,64 @@
+/** Holdfast as a library: `jobsIn` in the web process, and `startWorker` in another one. */
+import assert from 'node:assert/strict'
+import { job } from 'holdfast'
+import { fromPg, jobsIn, startWorker } from 'holdfast/node'
+import { z } from 'zod'
+import { type Library, type Payload, type Settings, TYPES, WORKER_POOL_SIZE } from './library.ts'
+
+/** The worker holds as many jobs as Graphile Worker's local queue. Each type keeps its default of 20 slots. */
+const FAST_SETTINGS = { concurrency: 500 }
+
+const Input = z.object({ orderId: z.string(), sentMs: z.number() })
+
+function declareJobs({ subject, writesRow }: Settings, onStarted: (payload: Payload) => void) {
+  const write = subject.endsWith('defer') ? 'defer' : 'query'
+  return TYPES.map((name) =>
+    job({
+      name,
+      input: Input,
+      async run({ input, complete }) {
+        onStarted(input)
+        if (!writesRow) return undefined
+        return complete(async ({ tx }) => {
+          await tx[write]('insert into shipments values ($1)', [input.orderId])
+        })
+      },
+    }),
+  )
+}
+
+/** The subjects `holdfast` and `holdfast, defer`. */
+export const holdfast: Library = {
+  async startProducer(settings, direct) {
+    const jobs = declareJobs(settings, () => {})
+    const migrator = await startWorker({ jobs, environment: { DATABASE_URL: settings.directUrl } })
+    await migrator.drain()
+    const jobOf = (type: string) =>
+      jobs[TYPES.indexOf(type)] ?? assert.fail(`Unknown type '${type}'.`)
+    return {
+      isTransactional: true,
+      enqueue: (client, type, payload) => jobsIn(fromPg(client)).enqueue(jobOf(type), payload),
+      enqueueMany: (client, type, payloads) =>
+        jobsIn(fromPg(client)).enqueueMany(
+          jobOf(type),
+          payloads.map((input) => ({ input })),
+        ),
+      hasUnfinished: async () =>
+        (await direct.query("select from hf.job where status <> 'completed' limit 1")).rowCount ===
+        1,
+      deleteFinished: () => direct.query("delete from hf.job where status = 'completed'"),
+    }
+  },
+
+  startWorker: (settings, onStarted) =>
+    startWorker({
+      ...FAST_SETTINGS,
+      jobs: declareJobs(settings, onStarted),
+      environment: {
+        NODE_ENV: 'production',
+        DATABASE_URL: settings.url,
+        DATABASE_LISTEN_URL: settings.listenUrl,
+        HOLDFAST_DB_POOL_SIZE: String(WORKER_POOL_SIZE),
+      },
+    }),
+}

@@ -1,0 +1,55 @@
+/**
+ * Runs the workers of one `job-workers` subject, each with its own connections and the default settings.
+ * Arguments: the kind of jobs, the number of workers, the delayed URL and the direct URL.
+ */
+import { job } from 'holdfast'
+import { startWorker } from 'holdfast/node'
+import { z } from 'zod'
+import { EventCounter } from '../events/counter.ts'
+import { serve } from '../method/child.ts'
+import { execute } from '../method/postgres.ts'
+
+/** Jobs per worker. The first ones reopen connections, and the last ones are too few to occupy every worker. */
+const JOBS = { first: 20, measured: 60, last: 20 }
+
+const [, , kind = '', workersText = '', url = '', directUrl = ''] = process.argv
+const workers = Number(workersText)
+const backlog = workers * (JOBS.first + JOBS.measured + JOBS.last)
+const hasKeys = kind === 'key per job'
+const tenant = kind === 'tenant per job' ? 'id::text' : "''"
+
+/** It uses SQL, because `enqueueMany` enqueues for one tenant, and only the jobs of a service accept one. */
+const INSERT_BACKLOG = `
+  insert into hf.job (name, tenant, account, key, id, status, input, wake_at, retention_ms)
+  select 'ship', ${tenant}, ${tenant}, ${hasKeys ? 'id::text' : "''"}, id, 'ready', to_json(id), clock_timestamp(), 1e9
+  from (select gen_random_uuid() as id from generate_series(1, ${backlog})) as ids;
+  notify "hf.jobs", 'ship'`
+
+process.env['NODE_ENV'] = 'production'
+
+let started = new EventCounter()
+const ship = job({
+  name: 'ship',
+  input: z.string(),
+  ...(hasKeys && { key: (id: string) => id }),
+  run: () => started.increment(),
+})
+const start = (databaseUrl: string) =>
+  startWorker({ jobs: [ship], environment: { DATABASE_URL: databaseUrl } })
+
+const migrator = await start(directUrl)
+await migrator.drain()
+await Promise.all(Array.from({ length: workers }, () => start(url)))
+
+serve({
+  async drain() {
+    started = new EventCounter()
+    await execute(directUrl, INSERT_BACKLOG)
+    await started.waitFor(workers * JOBS.first)
+    const [before, startMs] = [started.count, performance.now()]
+    await started.waitFor(workers * (JOBS.first + JOBS.measured))
+    const rate = (1_000 * (started.count - before)) / (performance.now() - startMs)
+    await started.waitFor(backlog)
+    return { rate }
+  },
+})
