@@ -148,7 +148,7 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 async function createMigratedPglite(): Promise<PGlite> {
   const pglite = await PGlite.create({ loadDataDir: await openTemplate() })
   await pglite.exec(
-    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...JOB_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql).join(';')}`,
+    `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...JOB_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql.replaceAll('index concurrently', 'index')).join(';')}`,
   )
   return pglite
 }

@@ -2,7 +2,17 @@
  * A producer and a consumer of events, each with its own database, in the virtual time of `rig.ts`.
  */
 import assert from 'node:assert/strict'
-import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import {
+  command,
+  contract,
+  event,
+  service,
+  sql,
+  subscribe,
+  subscribeBatch,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { assembleHost, nodeWorld } from '../../../packages/holdfast/src/adapters/index.ts'
@@ -30,7 +40,14 @@ export interface Handling extends Pick<
   'retry' | 'concurrency' | 'onDeadLetter'
 > {
   /** The handler. Without it, an event stays in a prepare phase until the test calls `end`. */
-  readonly run?: (label: string) => void | Promise<void>
+  readonly run?: (label: string, user?: string) => void | Promise<void>
+  /** True if a batch handler calls `run`. */
+  readonly isBatch?: boolean
+  /** Adds the subscriptions to `exported` and `printed`, which wait for `run` in this phase. */
+  readonly siblings?: {
+    readonly phase: 'prepare' | 'transaction'
+    readonly run: () => Promise<void>
+  }
 }
 
 interface Row {
@@ -50,14 +67,21 @@ interface Instance {
 
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
 const database = sql({ migrations: new URL('./', import.meta.url) })
+const EventType = z.enum(['placed', 'exported', 'printed'])
+const labeled = event({
+  payload: z.object({ label: z.string() }),
+  orderingKey: ({ label }) => label.split('.')[0] ?? '',
+})
 const shop = contract(
   'shop',
   {
-    place: command({ input: z.object({ labels: z.array(z.string()) }), http: { route: 'POST /' } }),
-    placed: event({
-      payload: z.object({ label: z.string() }),
-      orderingKey: ({ label }) => label.split('.')[0] ?? '',
+    place: command({
+      input: z.object({ labels: z.array(z.string()), type: EventType }),
+      http: { route: 'POST /' },
     }),
+    placed: labeled,
+    exported: labeled,
+    printed: labeled,
   },
   { principal },
 )
@@ -67,7 +91,9 @@ const producer = service(shop, database, {
     toPrincipal: ({ credential }) => principal.parse(JSON.parse(credential)),
   }),
   authorize: { place: 'anyone' },
-  handlers: { place: ({ input, emit }) => input.labels.forEach((label) => emit.placed({ label })) },
+  handlers: {
+    place: ({ input, emit }) => input.labels.forEach((label) => emit[input.type]({ label })),
+  },
 })
 
 /** Tests identify an event by its label. The part before a dot is its ordering key. */
@@ -182,7 +208,18 @@ export class EventRig implements AsyncDisposable {
   }
 
   /** Emits events in one transaction, and lets them arrive. */
-  async emit(labels: string, user?: User): Promise<void> {
+  async emit(labels: string, user?: User, type?: z.infer<typeof EventType>): Promise<void> {
+    await this.commit(labels, user, type)
+    await this.time.settle()
+    await this.time.advance(25, 2)
+  }
+
+  /** Emits events in one transaction. */
+  async commit(
+    labels: string,
+    user?: User,
+    type: z.infer<typeof EventType> = 'placed',
+  ): Promise<void> {
     const { host } = this.#instances.get('shop') ?? assert.fail('the producer is not running')
     const { status, body } = await host.handlePublic({
       method: 'POST',
@@ -191,12 +228,10 @@ export class EventRig implements AsyncDisposable {
         'content-type': 'application/json',
         ...(user && { 'x-api-key': JSON.stringify(user) }),
       },
-      readBody: () => Buffer.from(JSON.stringify({ labels: labels.split(' ') })),
+      readBody: () => Buffer.from(JSON.stringify({ labels: labels.split(' '), type })),
       signal: new AbortController().signal,
     })
     assert.ok(status < 300, Buffer.from(body).toString())
-    await this.time.settle()
-    await this.time.advance(25, 2)
   }
 
   async end(label: string, error?: Error): Promise<void> {
@@ -249,27 +284,44 @@ export class EventRig implements AsyncDisposable {
   }
 
   #declareConsumer() {
-    const { run, ...options } = this.#handling
-    const begin = async (label: string): Promise<void> => {
+    const { run, isBatch, siblings, ...options } = this.#handling
+    const begin = async (label: string, user?: string): Promise<void> => {
       this.#started.push(label)
       this.startedMs = this.time.nowMs
-      if (run !== undefined) return run(label)
+      if (run !== undefined) return run(label, user)
       const error = await new Promise<Error | undefined>((end) => this.running.set(label, end))
       if (error !== undefined) throw error
     }
     return service(contract('mail', {}, { principal }), database, {
       handlers: {},
       subscriptions: [
-        run
-          ? subscribe(shop.placed, ({ event: { label } }) => begin(label), options)
-          : subscribe(
-              shop.placed,
-              withPrepare(
-                ({ event: { label } }) => begin(label),
-                () => {},
+        ...[shop.exported, shop.printed].flatMap((type) => {
+          if (siblings === undefined) return []
+          return siblings.phase === 'prepare'
+            ? subscribe(
+                type,
+                withPrepare(siblings.run, () => {}),
+              )
+            : subscribe(type, siblings.run)
+        }),
+        isBatch
+          ? subscribeBatch(shop.placed, async ({ events }) => {
+              for (const each of events) await begin(each.event.label, each.principal?.id)
+            })
+          : run
+            ? subscribe(
+                shop.placed,
+                (context) => begin(context.event.label, context.principal?.id),
+                options,
+              )
+            : subscribe(
+                shop.placed,
+                withPrepare(
+                  ({ event: { label } }) => begin(label),
+                  () => {},
+                ),
+                options,
               ),
-              options,
-            ),
       ],
     })
   }

@@ -366,6 +366,15 @@ function pauses(open: Open): void {
 
 const SECTIONS = [states, turns, failures, waiting, crashes, shutdowns, pauses]
 
+/** Defines the tests of the rules that a claim enforces, for a subscription that has its own line. */
+export function defineSubqueueRules(engine: DatabaseEngine, transport: Transport): void {
+  const siblings = { phase: 'prepare', run: async () => {} } as const
+  for (const section of [states, turns, crashes])
+    suite(`${section.name} of one of several subscriptions on ${engine.name}`, () => {
+      section((handling) => EventRig.open(engine, transport, { ...handling, siblings }), transport)
+    })
+}
+
 /** Defines the tests of the first `sections` sections. */
 export function defineEventRules(
   engine: DatabaseEngine,

@@ -228,10 +228,20 @@ describe('waiting events', () => {
   for (const [obstacle, change, room, expected] of [
     ['the number of events', 'version = 1', { events: 3, bytes: 100 }, 'b1 a2 b2'],
     ['a large event', `headers = '{"bytes":100}'`, { events: 9, bytes: 100 }, 'b1 a2 b2'],
-    ['another account', `account = 'other'`, { events: 9, bytes: 100 }, 'b1 a2 b2 b3'],
+    [
+      'an account that crashes have stopped',
+      `account = 'evil'`,
+      { events: 9, bytes: 100 },
+      'b1 a2 b2 b3',
+    ],
   ] as const) {
     test(`a request that is limited by ${obstacle} takes no event beyond a gap`, async () => {
+      await enqueue(database, 'x y z')
+      await database.query(
+        `update hf.waiting_event set account = 'evil', status = 'parked', crashes = 6`,
+      )
       await enqueue(database, 'a1 b1 a2 b2 a3 b3 a4')
+      await database.query(`update hf.waiting_event set account = 'other' where event_id = 'a2'`)
       await database.query(`update hf.waiting_event set ${change} where event_id = 'a3'`)
       await database.query(`update hf.waiting_event set wake_at = now() where event_id = 'b1'`)
 

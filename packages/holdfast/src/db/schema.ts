@@ -15,7 +15,7 @@ import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
 import { OVERRIDE_TABLES } from './tables/overrides.ts'
-import { attemptColumnsSql } from './tables/work.ts'
+import { attemptColumnsSql, keyLineIndexSql } from './tables/work.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -58,4 +58,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     name: 'attempt_history',
     sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
   },
+  { number: 4, name: 'subscription_lines', sql: keyLineIndexSql('waiting_event') },
 ]

@@ -189,3 +189,12 @@ ${copy === undefined ? '' : `alter table if exists hf.${copy} ${ATTEMPT_COLUMNS}
 comment on column hf.${table}.error_code      is 'How the latest unsuccessful attempt has ended';
 comment on column hf.${table}.attempt_history is 'The first and the latest unsuccessful attempts';
 `
+
+/** The condition of the index of `keyLineIndexSql`. A statement without it cannot be planned with that index. */
+export const USE_KEY_LINE_INDEX = `key <> ''`
+
+/** Returns the migration that orders the turns of each key across accounts (`execution/work/subqueues.ts`). */
+export const keyLineIndexSql = (table: string): string => `
+create index concurrently ${table}_key_line on hf.${table}_key_turn (name, key, turn_at, id)
+  where ${USE_KEY_LINE_INDEX};
+`

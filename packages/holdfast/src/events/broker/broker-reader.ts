@@ -87,12 +87,17 @@ export class BrokerReader {
     const blocked = await findWaiting(database, edge, events, precondition)
     if (blocked === undefined) return false
     const isLate = this.#queue.findLate(edge)
+    const slowTypes = this.#queue.findSlowTypes(edge)
     // Such a broker's backlog would otherwise be handled by one request per partition.
     const takesTurn = (event: ReceivedEvent): boolean =>
       (isOneAtATime || event.headers.account !== undefined) && isLate(event)
     const attempt = await attemptInOrder(sender, events, {
       clock: world.clock,
-      mustWait: (event) => mayHaveCrashed || blocked.has(event) || takesTurn(event),
+      mustWait: (event) =>
+        mayHaveCrashed ||
+        blocked.has(event) ||
+        takesTurn(event) ||
+        slowTypes.has(event.headers.event),
       shouldContinue: () => true,
     })
     const done = new Set(attempt.done)

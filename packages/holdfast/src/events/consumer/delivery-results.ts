@@ -10,7 +10,7 @@
 import { type AttemptOrigin, originOf, RetryRequest } from '../../execution/work/index.ts'
 import { catalog, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
 import type { WireResponse } from '../../base/world/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
+import { ConnectionWaitError, findDatabaseError } from '../../db/index.ts'
 import { describeError, toStoredText } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { isThirdParty } from '../../model/index.ts'
@@ -83,6 +83,8 @@ export class DeliveryResults {
     const failure = report(this.#serviceContext, thrown, context)
     const hasStarted = this.#states.get(sent) === 'running'
     this.#states.set(sent, { ...failure, origin: hasStarted ? this.#originOf(failure) : undefined })
+    // Slow handlers have used up a part of the pool. An outage would also pause the other subscriptions.
+    if (failure.error instanceof ConnectionWaitError) return
     // With shards, the databases of other events may work.
     if (isDatabaseDown(failure.error) && this.#serviceContext.shards === undefined)
       this.#outage ??= failure

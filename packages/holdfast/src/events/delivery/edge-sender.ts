@@ -49,7 +49,7 @@ import { FailureStreaks, type RelayProblem } from './health.ts'
 export const BATCH_BYTES_MAX = 262_144
 
 /** The default depends on the consumer's pool, which the producer does not know. */
-const ASSUMED_CONCURRENCY = 8
+export const ASSUMED_CONCURRENCY = 8
 
 /** The errors after which an event is likely to time out. A handler that was still running may have. */
 const SUSPECT_CODES = [...AMBIGUOUS_CODES, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS']
@@ -81,6 +81,9 @@ export interface Sent<Event> {
 type Result = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly error: unknown }
 
 const allDone = (): Result => ({ kind: 'done' })
+
+/** Returns the `key` on the work queue of the events of a type that have been tried. The others have the type. */
+export const retryKeyOf = (type: string): string => `${type} retry`
 
 /** Sends the events of one edge through one broker. */
 export class EdgeSender {
@@ -130,6 +133,12 @@ export class EdgeSender {
   /** The number of instances that are known to receive this edge's requests. */
   get instances(): number {
     return this.#broker.countInstances?.(this.edge.target) ?? 1
+  }
+
+  /** Returns the handlers that one instance runs for an event type, unless that depends on its connection pool. */
+  ownConcurrencyOf(type: string): number | undefined {
+    const { concurrency, handler } = this.#subscriptions.get(type) ?? {}
+    return concurrency ?? (handler?.prepare === undefined ? undefined : ASSUMED_CONCURRENCY)
   }
 
   /** True if an event cannot be part of a batch. No inbox row protects a prepare phase that outlasts the response. */
@@ -269,7 +278,7 @@ export class EdgeSender {
             code,
             message: formatFailure(result.error),
           }
-    const release = { ...next, code, record, key: `${event.headers.event} retry` }
+    const release = { ...next, code, record, key: retryKeyOf(event.headers.event) }
     const { status, due, error = '', isFailure = false } = release
     const retryInMs = status === 'parked' || status === 'failed' ? undefined : (due?.inMs ?? 0)
     // A handler that is still running has not failed.

@@ -1,8 +1,10 @@
 /**
- * Delivers waiting events by the rules of the work queue. Each edge is one name, and each slot holds one request.
+ * Delivers waiting events by the rules of the work queue. Each edge is one name, each of its subscriptions has its
+ * own slots, and each slot holds one request.
  *
  * Invariants:
- *   E1. A request has the events of one account, so turns divide the consumer's time.
+ *   E1. In a request, the first event of each ordering key belongs to one account, so turns divide the consumer's
+ *       time. The events behind them can belong to any account, because no turn could change their order.
  *   E2. An event that has been tried is sent alone, and has the whole timeout.
  *   E3. A slot makes at most ten requests per second that complete nothing, which bounds the load of retries.
  */
@@ -24,11 +26,11 @@ import {
   QueueWorker,
   type WorkAttempt,
 } from '../../execution/work/index.ts'
-import { BATCH_SIZE_MAX } from '../../model/index.ts'
 import { reportError } from '../../telemetry/index.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
-import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
+import { BATCH_BYTES_MAX, type EdgeSender, retryKeyOf } from './edge-sender.ts'
 import { Notifier } from './notifier.ts'
+import { SubscriptionSlots } from './subscription-slots.ts'
 
 const CHANNEL = 'hf.waiting_event'
 const SLOTS_MAX = 1_000
@@ -41,8 +43,7 @@ export class EventQueue {
   readonly #notifier: Notifier
   /** For each event in flight here, the monotonic time from which it is late. */
   readonly #lateFromMs = new Map<ClaimedEvent, number>()
-  /** For each edge, the number of events that its consumer would finish in half of `BATCH_WAIT`. */
-  readonly #batchSizes = new Map<string, number>()
+  readonly #slotsByEdge: ReadonlyMap<string, SubscriptionSlots>
   #state: 'new' | 'started' | 'stopped' = 'new'
 
   /** `mayClaim` is false while another instance works on the edge. */
@@ -51,28 +52,33 @@ export class EventQueue {
     senders: readonly EdgeSender[],
     mayClaim: (edge: string) => boolean = () => true,
   ) {
-    const byEdge = new Map(senders.map((each) => [each.edge.name, each]))
+    this.#slotsByEdge = new Map(
+      senders.map((each) => [each.edge.name, new SubscriptionSlots(each, context.world.clock)]),
+    )
     this.#context = context
     this.#notifier = new Notifier(context.database, context.world.timers, CHANNEL)
     this.#worker = new QueueWorker(context, {
       ...WAITING_TABLE,
       channel: CHANNEL,
-      queues: senders.map((sender) => ({
-        name: sender.edge.name,
-        version: 1,
-        overrideTargets: [],
-        concurrency: { perInstance: SLOTS_MAX },
-        // Twice the consumer's concurrency keeps it busy while results are stored.
-        countSlots: () =>
-          sender.backoff.isActive() || !mayClaim(sender.edge.name)
+      queues: [...this.#slotsByEdge].map(([name, slots]) => {
+        const countSlots = (type?: string): number =>
+          slots.sender.backoff.isActive() || !mayClaim(name)
             ? 0
-            : Math.min(SLOTS_MAX, 2 * sender.concurrency * sender.instances),
-      })),
-      createAttempt: (item) => {
-        const sender = byEdge.get(item.name)
-        assert(sender !== undefined, 'only declared edges are claimed')
-        return this.#createAttempt(sender, item)
-      },
+            : Math.min(SLOTS_MAX, slots.count(type))
+        return {
+          name,
+          version: 1,
+          overrideTargets: [],
+          concurrency: { perInstance: SLOTS_MAX },
+          countSlots,
+          subqueues: slots.types.map((type) => ({
+            name: `${name} ${type}`,
+            keys: [type, retryKeyOf(type)],
+            countSlots: () => countSlots(type),
+          })),
+        }
+      }),
+      createAttempt: (item) => this.#createAttempt(item),
       // The end of an event can make the next one with its ordering key ready.
       onEnded: ({ name }) => void this.#worker.onReady(name),
       onLeaseExpired({ name: edge, status }) {
@@ -116,7 +122,18 @@ export class EventQueue {
     return ({ ageMs, headers }) => ageMs > BATCH_WAIT.ms || accounts.has(headers.account ?? '')
   }
 
-  #createAttempt(sender: EdgeSender, item: ClaimedEvent): WorkAttempt {
+  /** Returns the event types of an edge that would hold up the other types in a batch. */
+  findSlowTypes(edge: string): ReadonlySet<string> {
+    return this.#slotsByEdge.get(edge)?.findSlow() ?? new Set()
+  }
+
+  #slotsOf(edge: string): SubscriptionSlots {
+    const slots = this.#slotsByEdge.get(edge)
+    assert(slots !== undefined, 'only declared edges are delivered')
+    return slots
+  }
+
+  #createAttempt(item: ClaimedEvent): WorkAttempt {
     const { name, tenant, id, owner, bucket } = item
     let isInterrupted = false
     return {
@@ -129,7 +146,10 @@ export class EventQueue {
         const nowMs = this.#context.world.clock.monotonicMs()
         this.#lateFromMs.set(item, nowMs + BATCH_WAIT.ms - item.event.ageMs)
         try {
-          if (!isInterrupted) return await this.#deliver(sender, item)
+          if (!isInterrupted)
+            return await this.#slotsOf(name).track(item.event.headers.event, (onSend) =>
+              this.#deliver(item, onSend),
+            )
           await settle(this.#context.database, item, [], [handBack(item.event)])
           return { status: 'ready', isFailure: false }
         } finally {
@@ -139,25 +159,26 @@ export class EventQueue {
     }
   }
 
-  async #deliver(sender: EdgeSender, item: ClaimedEvent): Promise<Outcome> {
+  async #deliver(item: ClaimedEvent, onSend: (events: number) => void): Promise<Outcome> {
     const { database, world } = this.#context
     const { event, name } = item
+    const type = event.headers.event
+    const slots = this.#slotsOf(name)
+    const { sender } = slots
     const room = {
-      events: (this.#batchSizes.get(name) ?? 1) - 1,
+      events: slots.batchSizeOf(type) - 1,
       bytes: BATCH_BYTES_MAX - event.bytes,
     }
     const mayShare = item.error === null && item.crashes === 0 && !sender.needsOwnRequest(event)
     const others = mayShare && room.events > 0 ? await takeAlong(database, item, room) : []
-    const events = [event, ...keepBatchable(sender, others)]
+    const events = [event, ...keepBatchable(slots, type, others)]
+    onSend(events.length)
     const startedMs = world.clock.monotonicMs()
     const sent = await (events.length > 1
       ? sender.sendBatch(events)
       : sender.sendAlone(event, item))
     const durationMs = world.clock.monotonicMs() - startedMs
-    if (mayShare && !sent.isOutage) {
-      const fitting = Math.floor((sent.done.length * BATCH_WAIT.ms) / 2 / Math.max(1, durationMs))
-      this.#batchSizes.set(name, Math.max(1, Math.min(BATCH_SIZE_MAX, fitting)))
-    }
+    if (mayShare && !sent.isOutage) slots.recordBatch(type, sent.done.length, durationMs)
     const answered = new Set([...sent.done, ...sent.endings.map((each) => each.event)])
     const endings = [...sent.endings]
     const stoppedKeys = new Set(endings.map((each) => each.event.key))
@@ -181,14 +202,20 @@ const NOT_STARTED = {
   error: new HoldfastError('HF_OVERLOADED', { detail: 'the consumer has not started the event' }),
 } as const
 
-/** A later event of a key can have a type that needs its own request. It stays blocked, as do those behind it. */
+/**
+ * A later event of a key can have another type than the claimed one. If that type is slow or needs its own request,
+ * the event stays blocked, as do those behind it.
+ */
 function keepBatchable<Event extends StoredEvent>(
-  sender: EdgeSender,
+  slots: SubscriptionSlots,
+  claimedType: string,
   events: readonly Event[],
 ): readonly Event[] {
+  const slowTypes = slots.findSlow()
   const stoppedKeys = new Set<string>()
   return events.filter((each) => {
-    if (sender.needsOwnRequest(each)) stoppedKeys.add(each.key)
+    const isSlow = each.headers.event !== claimedType && slowTypes.has(each.headers.event)
+    if (isSlow || slots.sender.needsOwnRequest(each)) stoppedKeys.add(each.key)
     return !stoppedKeys.has(each.key)
   })
 }

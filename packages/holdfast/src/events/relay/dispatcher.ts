@@ -6,6 +6,7 @@
  *   D1. The rows of a fetch are deleted or moved before the next fetch, unless the edge has met an outage.
  *   D2. A late event of an account goes to the queue without an attempt, so that accounts take turns.
  *       Events without one stay in order of arrival, which is cheaper.
+ *   D3. An event of a slow subscription also goes to the queue, so that it does not hold up those of the others.
  */
 import { Deadline } from '../../base/time/index.ts'
 import { sleep } from '../../base/world/index.ts'
@@ -74,8 +75,9 @@ export class Dispatcher {
       if (isPublishing && isComplete && messages.length > 0)
         this.#nextFetch = Deadline.in(world.clock, PUBLISH_INTERVAL_MS)
       const isLate = this.#queue.findLate(edge)
+      const slowTypes = this.#queue.findSlowTypes(edge)
       const takesTurn = (row: OutboxRow): boolean =>
-        row.headers.account !== undefined && isLate(row)
+        slowTypes.has(row.headers.event) || (row.headers.account !== undefined && isLate(row))
       const skipsAll = followsCrash
       const { done, waiting, endings } = await attemptInOrder(this.sender, messages, {
         clock: world.clock,

@@ -34,6 +34,7 @@ import {
   type Release,
   RELEASE_COLUMNS,
   RELEASE_SQL,
+  selectHeldAccounts,
   toReleaseRow,
   type WorkTable,
 } from '../work/index.ts'
@@ -501,6 +502,13 @@ const TAKE_ALONG = `
       $6 - coalesce(sum(${PAYLOAD_BYTES_SQL}), 0) as bytes
     from taken
   ),
+  held as materialized (
+    -- The other accounts whose events have to wait because of crashes (K4 in crashes.ts).
+    select account
+    from (${selectHeldAccounts('waiting_event')}) as each
+    where name = $1
+      and account <> $2
+  ),
   later as (
     -- The events that are blocked behind those first events. They stay blocked, because the lease of the first
     -- event covers its key. Every limit cuts them off in the order of seq, so no key is sent with a gap.
@@ -511,8 +519,9 @@ const TAKE_ALONG = `
         select $8::text, $9::bigint
       ) as first(wanted, after_seq),
       lateral (
-        -- Stop at the first event that belongs to another account or shard.
-        select *, bool_and(account = $2 and ${isOwnedSql()}) over (order by seq) as is_same
+        -- Stop at the first event that belongs to a held account or to another shard.
+        select *, bool_and(account not in (select account from held) and ${isOwnedSql()})
+          over (order by seq) as may_send
         from (
           select *
           from hf.waiting_event
@@ -522,7 +531,7 @@ const TAKE_ALONG = `
           limit (select per_key from room)
         ) as own
       ) as next
-    where is_same
+    where may_send
     order by seq
     limit (select events from room)
   )
@@ -536,7 +545,7 @@ const TAKE_ALONG = `
 
 /**
  * Returns more events to send in the same request as a claimed event: untried events of its account and type,
- * and the events that are blocked behind any of them.
+ * and the events that are blocked behind any of them, whatever their accounts are.
  *
  * The untried events are leased to the same owner. Those leases are never renewed, because a lease lasts
  * longer than a request.

@@ -30,7 +30,7 @@ import {
 } from '../../db/index.ts'
 import type { WorkTable } from './kind.ts'
 import { RECHECK_MS } from './limits.ts'
-import { TURNS_MAX } from './turns.ts'
+import { TURNS_MAX } from './first-turns.ts'
 import { versionLineSql } from './versions.ts'
 
 /** The wait for rows that are locked, usually by another worker's claim. */

@@ -239,6 +239,10 @@ function toCandidates(
     const running = byAccount.get(turn.account)?.length ?? 0
     const lanes = turn.lanes.map((lane) => {
       const scope = scopeOf(limits.name, lane)
+      if (turn.isPaused && turn.readAtMs !== undefined) {
+        const heldUntilMs = turn.readAtMs + RECHECK_MS
+        return { lane, key: { scope, room: 0, heldUntilMs, fullUntilMs: undefined }, share: 0 }
+      }
       const key = keys.get(scope) ?? roomOf(limits, usage, scope, byScope.get(scope)?.length ?? 0)
       keys.set(scope, key)
       return { lane, key, share: 0 }
