@@ -3,9 +3,11 @@
  */
 import type { Pool, PoolConfig } from 'pg'
 import { assert, HoldfastError } from '../base/errors/index.ts'
-import { type Database, frameworkExecutor } from '../db/index.ts'
+import { nodeClock } from '../base/world/index.ts'
+import { type Database, frameworkExecutor, type Statement } from '../db/index.ts'
 import { type RunningSystem, serviceContextOf } from '../host/index.ts'
-import { assertKnownOptions, type WorkerDeclarations, workerSystem } from '../model/index.ts'
+import { assertKnownOptions, type Rows, type System, type WorkerDeclarations, workerSystem } from '../model/index.ts'
+import { CallQueue } from './call-queue.ts'
 import { APPLICATION_POOL, type InternalServeOptions, ON_HOST_STARTED } from './internal-options.ts'
 import { standaloneWork, type StandaloneWork } from './jobs-in.ts'
 import { type ServeOptions, serveWith } from './serve.ts'
@@ -71,6 +73,14 @@ const OPTIONS = [
 
 const TRANSACTION = { timeoutMs: 30_000 }
 
+/** Gives an enqueue that waits for a unique key the limit that it would have in a transaction. */
+const LIMIT_LOCK_WAIT: Statement = {
+  text: `select set_config('lock_timeout', '5s', true)`,
+  params: [],
+  isPlannedOnce: true,
+  isSetting: true,
+}
+
 /**
  * Runs jobs, workflows and schedules on the application's database until `drain` is called. It creates the
  * schema `hf` there, and opens no port. Any number of processes can run the same worker.
@@ -115,12 +125,27 @@ export async function startWorker(options: WorkerOptions): Promise<RunningWorker
     },
     () => ({ origin: '', close: async () => {} }),
   )
-  const work = standaloneWork(system, (_service, run) => {
-    assert(database !== undefined, 'the service has started')
-    return database.transaction(TRANSACTION, (tx) => run(frameworkExecutor(tx)))
-  })
+  assert(database !== undefined, 'the service has started')
+  const work = openWork(system, database)
   const { adminOrigin } = running
   return { ...work, adminOrigin, inspect: () => running.inspect(), drain: () => running.drain() }
+}
+
+/** Returns a worker's `jobs` and `workflows`. They leave half of its connections to the work that it runs. */
+function openWork(system: System, database: Database): StandaloneWork {
+  const calls = new CallQueue(Math.ceil((database.share?.poolSize ?? 1) / 2), nodeClock)
+  const query = async <Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> => {
+    const statements = [LIMIT_LOCK_WAIT, { text, params, isPlannedOnce: true }]
+    const [, rows] = await calls.run(() => database.queryAll(statements, TRANSACTION))
+    // The caller wrote the statement and specifies its row type.
+    return rows as Rows<Row>
+  }
+  return standaloneWork(
+    system,
+    (_service, work) =>
+      calls.run(() => database.transaction(TRANSACTION, (tx) => work(frameworkExecutor(tx)))),
+    (_service, work) => work({ '~schema': 'hf', query }),
+  )
 }
 
 /** True for a `pg.Pool` of any copy of that package. */

@@ -10,7 +10,7 @@
  *   S2. The name is a valid identifier without quotes.
  */
 import { assert, HoldfastError } from '../base/errors/index.ts'
-import { type Rows, WORKER } from '../model/index.ts'
+import { WORKER } from '../model/index.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
 import { markIfEmptied } from './emptied-schema.ts'
@@ -61,7 +61,12 @@ const MAYBE_EMPTIED_SQL = `
 const SELECT_SCHEMAS = `
   select ${SERVICE_SCHEMA_SQL} as own, to_json(array(${USABLE_SCHEMAS_SQL}))::text as usable,
     to_json(array(${OWNED_SCHEMAS_SQL}))::text as owned,
-    to_json(array(${MAYBE_EMPTIED_SQL}))::text as emptied, ${FIRST_ON_PATH} as path`
+    to_json(array(${MAYBE_EMPTIED_SQL}))::text as emptied, ${FIRST_ON_PATH} as path,
+    current_setting('search_path') as search,
+    (select count(*) from pg_catalog.pg_namespace where nspname ~ '^hf(_|$)')::text as total,
+    to_json(array(
+      select pronamespace::regnamespace::text from pg_catalog.pg_proc where proname = 'notify_at_commit'
+    ))::text as notifying`
 
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
@@ -94,9 +99,47 @@ interface Schemas {
   readonly hasOwnPath: boolean
   /** Those that may be emptied, and that this executor has not marked yet. */
   readonly unmarked: Set<string>
+  /** Those that have `hf.notify_at_commit`. */
+  readonly notifying: readonly string[]
+  readonly searchPath: string
+}
+
+/** The schema that has the wanted tables. */
+export interface FoundSchema {
+  readonly schema: string
+  /** False if it was last migrated by version 0.2. Workers then find new work by polling. */
+  readonly canNotify: boolean
 }
 
 const schemasByExecutor = new WeakMap<Executor, Schemas>()
+const clients = new WeakMap<Executor, object>()
+
+/** The last lookup of each client whose database has only one schema of Holdfast. */
+const schemasByClient = new WeakMap<object, Schemas>()
+
+const clientOf = (executor: Executor): object => clients.get(executor) ?? executor
+
+/** Names an object that outlives the executor's transaction, and that always leads to the same database. */
+export function registerClient(executor: Executor, client: object): void {
+  clients.set(executor, client)
+}
+
+/** Returns what the executor's client has found before. It may be outdated (P1 in `producer.ts`). */
+export function recallSchema(
+  executor: Executor,
+  wanted: WantedTables,
+): { readonly schema: string; readonly searchPath: string } | undefined {
+  const schemas = schemasByClient.get(clientOf(executor))
+  if (schemas === undefined) return undefined
+  const schema = chooseSchema(schemas, wanted)
+  if (typeof schema !== 'string' || !schemas.notifying.includes(schema)) return undefined
+  return { schema, searchPath: schemas.searchPath }
+}
+
+/** Makes the next transaction of the executor's client look the schema up. */
+export function forgetSchema(executor: Executor): void {
+  schemasByClient.delete(clientOf(executor))
+}
 
 /**
  * Returns an executor for Holdfast's statements on top of one that the application supplied. Unless that executor
@@ -108,21 +151,25 @@ export function inFrameworkSchema(executor: Executor, wanted?: WantedTables): Ex
     query<Row>(text: string, params?: readonly unknown[]) {
       const schema = executor['~schema']
       if (schema !== undefined) return executor.query<Row>(qualify(text, schema), params)
-      const run = async (schemas: Schemas): Promise<Rows<Row>> => {
-        const chosen = chooseSchema(schemas, wanted)
-        if (schemas.unmarked.delete(chosen))
-          await markIfEmptied({
-            query: (sql, values) => executor.query(qualify(sql, chosen), values),
-          })
-        return executor.query(qualify(text, chosen), params)
-      }
-      const known = schemasByExecutor.get(executor)
-      return known === undefined ? findSchemas(executor).then(run) : run(known)
+      return findSchema(executor, wanted).then((found) =>
+        executor.query<Row>(qualify(text, found.schema), params),
+      )
     },
   }
 }
 
-async function findSchemas(executor: Executor): Promise<Schemas> {
+/** Chooses the schema, and prepares it for writes if it is emptied. @throws HF_CONFIG_INVALID (effect none) */
+export async function findSchema(executor: Executor, wanted?: WantedTables): Promise<FoundSchema> {
+  if (executor['~schema'] !== undefined) return { schema: executor['~schema'], canNotify: true }
+  const schemas = schemasByExecutor.get(executor) ?? (await readSchemas(executor))
+  const schema = chooseSchema(schemas, wanted)
+  if (typeof schema !== 'string') throw schema
+  if (schemas.unmarked.delete(schema))
+    await markIfEmptied({ query: (text, params) => executor.query(qualify(text, schema), params) })
+  return { schema, canNotify: schemas.notifying.includes(schema) }
+}
+
+async function readSchemas(executor: Executor): Promise<Schemas> {
   const { rows } = await executor.query<Record<string, string>>(SELECT_SCHEMAS, [])
   const {
     own = DEFAULT_SCHEMA,
@@ -130,6 +177,9 @@ async function findSchemas(executor: Executor): Promise<Schemas> {
     owned = '[]',
     emptied = '[]',
     path = 'public',
+    search = '',
+    notifying = '[]',
+    total,
   } = rows[0] ?? {}
   const [first, ...others]: string[] = JSON.parse(usable)
   const owners =
@@ -143,8 +193,12 @@ async function findSchemas(executor: Executor): Promise<Schemas> {
     owners: owners.filter((each) => !isForOtherPath(each, path)),
     hasOwnPath: path !== '$user',
     unmarked,
+    notifying: JSON.parse(notifying),
+    searchPath: search,
   }
   schemasByExecutor.set(executor, found)
+  if (total === '1') schemasByClient.set(clientOf(executor), found)
+  else forgetSchema(executor)
   return found
 }
 
@@ -178,7 +232,7 @@ export async function readOwners(
 function chooseSchema(
   { fallback, isMissing, owners, hasOwnPath }: Schemas,
   wanted?: WantedTables,
-): string {
+): string | HoldfastError {
   if (wanted === undefined) return fallback
   const { service, job = '' } = wanted
   const matches = owners.filter((each) =>
@@ -204,7 +258,7 @@ function chooseSchema(
     return fallback
   const subject =
     service === undefined ? `a worker or a service with '${job}'` : `service '${service}'`
-  throw new HoldfastError('HF_CONFIG_INVALID', {
+  return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${subject} has ${only ? 'tables in several schemas' : 'never started on this database'}`,
     fix: only
       ? `Give the application's connections the search_path of one of them: ${matches.map(({ schema }) => schema).join(', ')}. In a URL, that is \`options=-csearch_path=public\` for hf, and \`options=-csearch_path=app\` for hf_app.`

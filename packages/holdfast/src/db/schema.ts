@@ -13,6 +13,7 @@ import { BUCKET_TABLES } from './tables/buckets.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
 import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
+import { PRODUCER_TABLES } from './tables/producers.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
 import { OVERRIDE_TABLES } from './tables/overrides.ts'
 import { attemptColumnsSql, keyLineIndexSql } from './tables/work.ts'
@@ -59,4 +60,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
   },
   { number: 4, name: 'subscription_lines', sql: keyLineIndexSql('waiting_event') },
+  { number: 4, name: 'producers', sql: PRODUCER_TABLES },
 ]

@@ -18,7 +18,7 @@
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
-import { CURRENT_BUCKET, inFrameworkSchema, UNASSIGNED_BUCKET } from '../db/index.ts'
+import { CURRENT_BUCKET, inFrameworkSchema, Producer, UNASSIGNED_BUCKET } from '../db/index.ts'
 import { HoldfastError } from '../base/errors/index.ts'
 import {
   type Contract,
@@ -37,14 +37,10 @@ import { capture } from '../model/serialization/index.ts'
 import {
   BacklogGauge,
   createEmitter,
-  notifyOnCommit,
+  OUTBOX_CHANNEL,
   prepareOutboxWrite,
   writeEvents,
 } from './outbox/index.ts'
-import { Deadline } from '../base/time/index.ts'
-
-/** One notification ends a relay's sleep. One in every transaction would serialize their commits. */
-const NOTIFY_INTERVAL_MS = 1_000
 
 /**
  * Has one function for each event that the contract declares, such as `outbox.placed(executor,
@@ -118,21 +114,16 @@ export function outboxOf<C extends Contract>(
   }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
-  let nextNotification = Deadline.in(world.clock, 0)
   const emit =
     (event: string) =>
     async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
-      const executor = inFrameworkSchema(tx, { service: name })
+      const executor = new Producer(tx, { service: name }, OUTBOX_CHANNEL)
       const emitted = createEmitter(contract, undefined, service.streams)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
       reportUnawaitableEvents(serviceContext, pendingEvents, 'Your own transaction')
       await gauge.measureInTransaction(executor)
       const flushed = await writeEvents(serviceContext, executor, pendingEvents)
-      if (nextNotification.hasPassed()) {
-        nextNotification = Deadline.in(world.clock, NOTIFY_INTERVAL_MS)
-        await notifyOnCommit(executor)
-      }
       flushed.afterCommit()
       return { dropped: flushed.dropped }
     }

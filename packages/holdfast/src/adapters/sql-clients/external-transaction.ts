@@ -12,17 +12,21 @@
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Rows, RowMode, SqlExecutor } from '../../model/index.ts'
-import { assertOutsideTransaction } from '../../db/index.ts'
+import { assertOutsideTransaction, registerClient } from '../../db/index.ts'
 
 /**
  * Creates an executor for a transaction of `library`. `send` runs one statement in that
  * transaction.
+ *
+ * `client` is any object that the library shares between the transactions of one connection or pool, for which
+ * Holdfast's schema is remembered. Most libraries document none. If it is missing, each transaction costs a lookup.
  */
 export function createExternalExecutor(
   library: string,
+  client: unknown,
   send: (text: string, params: unknown[]) => Promise<Rows<unknown>>,
 ): SqlExecutor {
-  return {
+  const executor: SqlExecutor = {
     // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `SqlExecutor`.
     async query<Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) {
       assertOutsideTransaction(`a ${library} transaction`)
@@ -32,6 +36,8 @@ export function createExternalExecutor(
       return { rows: rows as Row[], rowCount }
     },
   }
+  if (Object(client) === client) registerClient(executor, Object(client))
+  return executor
 }
 
 /**

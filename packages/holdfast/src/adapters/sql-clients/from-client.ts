@@ -27,7 +27,7 @@ export interface PgLike {
 export function fromPg(client: PgLike): SqlExecutor {
   assertNotClient('pg', hasMember(client, 'totalCount'))
   const isDriver = hasMember(client, 'getTypeParser')
-  return createExternalExecutor('pg', async (text, params) => {
+  return createExternalExecutor('pg', client, async (text, params) => {
     // The driver's own client also accepts an object in place of the text.
     const query = isDriver ? ({ text, types: DEFAULT_TYPES } as never) : text
     const { rows, rowCount } = await client.query(query, params)
@@ -56,7 +56,7 @@ const PARSERS = { 20: String }
 /** Adapts a PGlite transaction to an executor. */
 export function fromPglite(transaction: PgliteLike): SqlExecutor {
   assertNotClient('PGlite', hasMember(transaction, 'transaction', 'rollback'))
-  return createExternalExecutor('PGlite', async (text, params) => {
+  return createExternalExecutor('PGlite', transaction, async (text, params) => {
     const { rows, affectedRows = 0 } = await transaction.query(text, params, { parsers: PARSERS })
     return { rows, rowCount: Math.max(rows.length, affectedRows) }
   })
@@ -77,7 +77,8 @@ const RETURNS_ROWS = /^(?:\s|--.*\n)*(?:select|values|table|show)\b|\breturning\
 /** Adapts a Prisma interactive transaction to an executor. */
 export function fromPrisma(transaction: PrismaLike): SqlExecutor {
   assertNotClient('Prisma', typeof Reflect.get(transaction, '$connect') === 'function')
-  return createExternalExecutor('Prisma', async (text, params) => {
+  const engine: unknown = Reflect.get(transaction, '_engine')
+  return createExternalExecutor('Prisma', engine, async (text, params) => {
     if (!RETURNS_ROWS.test(text))
       return { rows: [], rowCount: await transaction.$executeRawUnsafe(text, ...params) }
     const result = await transaction.$queryRawUnsafe(text, ...params)

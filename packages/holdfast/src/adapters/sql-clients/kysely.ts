@@ -91,7 +91,8 @@ export function fromKysely(transaction: KyselyLike): SqlExecutor {
   assertNotClient('Kysely', Reflect.get(transaction, 'isTransaction') === false)
   // Plugins could rewrite the column names and values in Holdfast's own statements.
   const plain = transaction.withoutPlugins?.() ?? transaction
-  return createExternalExecutor('Kysely', async (text, params) => {
+  const adapter: unknown = Object(transaction).getExecutor?.().adapter
+  return createExternalExecutor('Kysely', adapter, async (text, params) => {
     const { rows, numAffectedRows } = await plain.executeQuery(CompiledQuery.raw(text, params))
     return { rows, rowCount: Math.max(rows.length, Number(numAffectedRows ?? 0n)) }
   })

@@ -47,7 +47,9 @@ const UNKNOWN = 705
 /** Adapts a postgres.js transaction to an executor. */
 export function fromPostgresJs(transaction: PostgresJsLike): SqlExecutor {
   assertNotClient('postgres.js', hasMember(transaction, 'begin', 'savepoint'))
-  return createExternalExecutor('postgres.js', async (text, params) => {
+  // Each pool has its own copy of this function.
+  const notify: unknown = Reflect.get(transaction, 'notify')
+  return createExternalExecutor('postgres.js', notify, async (text, params) => {
     const converted = params.map((value) => {
       const formatted = Array.isArray(value) ? formatArray(value) : value
       return typeof formatted === 'string'

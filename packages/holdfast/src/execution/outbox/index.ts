@@ -13,7 +13,7 @@ export {
 } from './emit-buffer.ts'
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
 export { LowWatermarks, watermarksOf } from './low-watermark.ts'
-export { notifyOnCommit, OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
+export { OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'
 export {
   KEY_LENGTH_MAX,
   hash,

@@ -1,7 +1,7 @@
 /**
- * What an idle relay needs to notice new rows: a query for the next due row, and a notification.
+ * What an idle relay needs to notice new rows: a query for the next due row, and a channel.
  */
-import { type Executor, isOwnedSql } from '../../db/index.ts'
+import { isOwnedSql } from '../../db/index.ts'
 import type { Partition } from './partition.ts'
 import { heldParams, heldSql, IS_DELAYED, IS_READY, type WatermarkLookup } from './scan-bounds.ts'
 
@@ -44,15 +44,4 @@ export function selectNextDue(
     ))
     from ${heldSql(heldParams(partitions, watermarkOf).map((each) => bind(each)))}
   )`
-}
-
-/**
- * Wakes the relays when the caller's transaction commits. It does nothing on a server that allows
- * two-phase commit, because a transaction that has notified cannot be prepared.
- */
-export async function notifyOnCommit(executor: Executor): Promise<void> {
-  await executor.query(
-    `select pg_notify('${OUTBOX_CHANNEL}', '')::text where current_setting('max_prepared_transactions') = '0'`,
-    [],
-  )
 }

@@ -149,7 +149,8 @@ const LIST_SQL = `
     version,
     split_part(context->>'traceparent', '-', 2) as "traceId",
     ${epochMs('enqueued_at')} as "enqueuedAtMs",
-    ${epochMs('started_at')} as "startedAtMs",
+    -- A job that is only sealed has not started (E6 in enqueue.ts).
+    ${epochMs('case when started_at >= enqueued_at then started_at end')} as "startedAtMs",
     case when status in ('scheduled', 'ready', 'parked')
       then ${epochMs(`greatest(wake_at, case when ${IS_BREAKER_OPEN} then ${COOLDOWN_END} end)`)}
     end as "dueAtMs",

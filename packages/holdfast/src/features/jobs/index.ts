@@ -15,7 +15,7 @@ export {
 export { jobsFeature } from './feature.ts'
 export { hasWorkerTable, listOtherProgramsNames, liveVersionSql } from './live-workers.ts'
 export { JOB_ORPHANS } from './orphans.ts'
-export { type JobRuntime, jobRuntimeOf, NOTIFY_JOBS_SQL, placementOf } from './runtime.ts'
+export { type JobRuntime, jobRuntimeOf, JOBS_CHANNEL, placementOf } from './runtime.ts'
 export { JOB_SIMULATOR_SQL } from './simulator-sql.ts'
 export type { ScheduleResults, ScheduleStatus } from './schedule-operations.ts'
 export { decodeValue, encodeProgress, jobValues } from './values.ts'

@@ -10,6 +10,7 @@ import { BackgroundLoop, type BackgroundWorker } from '../../execution/backgroun
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../../execution/work/index.ts'
 import { type Job, type Service, WORKER } from '../../model/index.ts'
+import { declareStatement } from './declarations.ts'
 
 /** `$1` is the ID of the row, `$2` the service, and `$3` the version of each name, as JSON. */
 const HEARTBEAT = `
@@ -44,7 +45,9 @@ export function createHeartbeat(context: ServiceContext, jobs: readonly Job[]): 
     name: 'worker heartbeat',
     abandonMs: 1_000,
     async step() {
-      await queryWithRelaySettings(database, [{ text: HEARTBEAT, params, isPlannedOnce: true }])
+      const [added] = await queryWithRelaySettings(database, [{ text: HEARTBEAT, params, isPlannedOnce: true }])
+      // If the row was missing, a truncation or a restore may have removed the declarations too.
+      if (added?.rowCount === 1) await database.queryAll([declareStatement(jobs, 'add-missing')])
       return HEARTBEAT_MS
     },
   })

@@ -9,12 +9,7 @@ import {
   workTablesSql,
 } from '../../db/index.ts'
 import { CRASHES_PARKED, NOT_HELD_SQLSTATE } from '../../execution/work/index.ts'
-
-/**
- * True for an unfinished job with a unique key. It is the condition of the index `job_unique`, which allows two such
- * jobs for each key: one that has started, and one that follows it.
- */
-export const HAS_UNIQUE_KEY = 'unique_key is not null and expires_at is null'
+import { ENQUEUE_FUNCTIONS } from './enqueue-sql.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -171,4 +166,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'jobs', sql: INITIAL },
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
   { number: 3, name: 'workers', sql: WORKERS },
+  { number: 4, name: 'enqueue', sql: ENQUEUE_FUNCTIONS },
 ]

@@ -9,7 +9,7 @@
  *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
  */
 import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { type Executor, IN_CURRENT_BUCKET, inMs, STUCK_AFTER_SQL } from '../../db/index.ts'
+import { type Executor, IN_CURRENT_BUCKET, inMs, PRODUCER_CONDITION, STUCK_AFTER_SQL } from '../../db/index.ts'
 import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
@@ -224,6 +224,7 @@ const insertSql = (given: string): string => `
   select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text, $7::text::json,
     key, input::json, 'ready', clock_timestamp() + position * interval '1 microsecond', clock_timestamp()
   from (${given}) as given(id, run_id, key, input, context, position)
+  where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id)`
 
 /**
@@ -531,7 +532,8 @@ async function send(
  */
 const LOCK_FOR_EVENT = `
   insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at)
-  values ($1, $2, $3::text::uuid, $4, 'unmatched', 1, ${inMs('$5')})
+  select $1::text, $2::text, $3::text::uuid, $4::text, 'unmatched', 1, ${inMs('$5')}
+  where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id) do update
   set ${wakeSql()},
     expires_at = case

@@ -46,6 +46,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'migration_progress',
   'move_marker',
   'move_part',
+  'notification',
   'override',
   'owner',
   'restore',

@@ -1,0 +1,73 @@
+/**
+ * Makes a burst of calls of `worker.jobs` and `worker.workflows` wait in front of the worker's pool.
+ *
+ * In the pool's own queue, they would delay the worker's claims and completions. `ConnectionShare` does not fit either:
+ * it examines every waiter for each free place, and its fixed timeout would reject the end of a large burst.
+ *
+ * Invariants:
+ *   Q1. At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.
+ *   Q2. Calls wait as long as others succeed. After `STALL_MS` without a success, the next failure rejects them all.
+ */
+import { HoldfastError } from '../base/errors/index.ts'
+import type { World } from '../base/world/index.ts'
+
+const WAITING_MAX = 100_000
+const STALL_MS = 30_000
+
+/** A queue of calls, each of which has its own timeout. */
+export class CallQueue {
+  readonly #clock: World['clock']
+  readonly #waiting = new Set<PromiseWithResolvers<void>>()
+  #freePlaces: number
+  /** The monotonic time of the last success, or at which calls began to wait. */
+  #progressMs = 0
+
+  constructor(concurrency: number, clock: World['clock']) {
+    this.#freePlaces = concurrency
+    this.#clock = clock
+  }
+
+  /** Runs `call` in its turn. @throws HF_OVERLOADED (Q1), HF_DB_UNREACHABLE (Q2) (effect none) */
+  async run<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#freePlaces > 0) this.#freePlaces -= 1
+    else await this.#wait()
+    try {
+      const result = await call()
+      this.#progressMs = this.#clock.monotonicMs()
+      return result
+    } catch (error) {
+      if (this.#clock.monotonicMs() - this.#progressMs >= STALL_MS) this.#rejectAll(error)
+      throw error
+    } finally {
+      this.#admitNext()
+    }
+  }
+
+  #wait(): Promise<void> {
+    if (this.#waiting.size >= WAITING_MAX)
+      throw new HoldfastError('HF_OVERLOADED', {
+        detail: `${WAITING_MAX} calls of this worker already wait for a connection`,
+        fix: 'Use `jobs.enqueueMany`, or await the calls in parts.',
+      })
+    if (this.#waiting.size === 0) this.#progressMs = this.#clock.monotonicMs()
+    const waiter = Promise.withResolvers<void>()
+    this.#waiting.add(waiter)
+    return waiter.promise
+  }
+
+  #admitNext(): void {
+    const [next] = this.#waiting
+    if (next === undefined) this.#freePlaces += 1
+    else {
+      this.#waiting.delete(next)
+      next.resolve()
+    }
+  }
+
+  #rejectAll(cause: unknown): void {
+    const detail = `the call was not sent, because no earlier one has succeeded for ${STALL_MS} ms`
+    const error = new HoldfastError('HF_DB_UNREACHABLE', { detail, cause })
+    for (const waiter of this.#waiting) waiter.reject(error)
+    this.#waiting.clear()
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Adds work in the application's own transaction with one statement (ADR 0118).
+ *
+ * Such a write must also find Holdfast's schema and wake the workers. Both become a condition of the statement: it
+ * confirms the schema that the same client has found before, and requests a notification (`tables/producers.ts`).
+ *
+ * Invariants:
+ *   P1. A remembered schema is used only if the server confirms it. Otherwise the statement writes nothing, and is
+ *       repeated after a lookup.
+ */
+import type { Rows } from '../model/index.ts'
+import type { Executor } from './connection.ts'
+import {
+  DEFAULT_SCHEMA,
+  findSchema,
+  type FoundSchema,
+  forgetSchema,
+  qualify,
+  recallSchema,
+  type WantedTables,
+} from './framework-schema.ts'
+
+/**
+ * The SQL condition that a `Producer` replaces. With any other executor, it is true. Its statement must be safe to
+ * repeat whenever it reports no rows.
+ */
+export const PRODUCER_CONDITION = `'producer' is not null`
+
+/** Runs Holdfast's statements for one call of the application. */
+export class Producer implements Executor {
+  readonly '~schema': string = DEFAULT_SCHEMA
+  readonly #executor: Executor
+  readonly #wanted: WantedTables
+  readonly #channel: string
+  #found: FoundSchema | undefined
+  #hasNotified = false
+
+  /** The payload of the notification on `channel` is `wanted.job`, or else empty. */
+  constructor(executor: Executor, wanted: WantedTables, channel: string) {
+    this.#executor = executor
+    this.#wanted = wanted
+    this.#channel = channel
+  }
+
+  async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
+    if (text.includes(PRODUCER_CONDITION)) return this.#write(text, params, this.#wanted.job ?? '')
+    this.#found ??= await findSchema(this.#executor, this.#wanted)
+    return this.#executor.query(qualify(text, this.#found.schema), params)
+  }
+
+  /** Requests a notification for all names, unless a statement with `PRODUCER_CONDITION` has requested one. */
+  async ensureNotified(): Promise<void> {
+    if (!this.#hasNotified) await this.#write(`select 1 as sent where ${PRODUCER_CONDITION}`, [], '')
+  }
+
+  async #write<Row>(text: string, params: readonly unknown[], payload: string): Promise<Rows<Row>> {
+    this.#hasNotified = true
+    // A subquery is evaluated once, however many rows the statement has.
+    const run = (schema: string, condition: string, ...more: string[]): Promise<Rows<Row>> => {
+      const replaced = text.replace(PRODUCER_CONDITION, () => `(select ${condition})`)
+      return this.#executor.query(qualify(replaced, schema), [...params, ...more])
+    }
+    const notify = `hf.notify_at_commit('${this.#channel}', $${params.length + 1}::text)`
+    const recalled = this.#found ? undefined : recallSchema(this.#executor, this.#wanted)
+    if (recalled !== undefined) {
+      const { schema, searchPath } = recalled
+      const condition = `case
+        when current_setting('search_path') = $${params.length + 2}::text and hf.is_only_schema() then ${notify}
+      end`
+      const result = await run(schema, condition, payload, searchPath).catch((error: unknown) => {
+        // The schema may have been dropped.
+        forgetSchema(this.#executor)
+        throw error
+      })
+      if (result.rowCount > 0) {
+        this.#found = { schema, canNotify: true }
+        return result
+      }
+    }
+    const { schema, canNotify } = (this.#found ??= await findSchema(this.#executor, this.#wanted))
+    return canNotify ? run(schema, notify, payload) : run(schema, 'true')
+  }
+}
