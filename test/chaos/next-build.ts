@@ -13,6 +13,9 @@ const MIGRATION = [
     (table) => `begin; ${addColumn(table)} ${addColumn(`move_${table}`)} commit;`,
   ),
   ...['inbox', 'lease', 'workflow_step', 'job', 'stream_event', 'job_schedule'].map(addColumn),
+  // Both builds insert jobs through the same function.
+  `alter table if exists hf.job
+    alter build set default coalesce(nullif(current_setting('test.build', true), ''), 'previous');`,
   'create index concurrently inbox_build on hf.inbox (build);',
 ].join('\n')
 
@@ -47,11 +50,10 @@ injectBug({
     patch('execution/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
     patch('execution/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
     patch('execution/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
-    patch('features/jobs/enqueue.ts', 'insert into hf.job as job (', '$&build, '),
     patch(
       'features/jobs/enqueue.ts',
       '$1::text, $2::text, $3::int, $4::text::jsonb',
-      `'next', $& ${FIELD}`,
+      `$& || jsonb_build_object('build', set_config('test.build', 'next', true))`,
     ),
     patch('features/workflows/client.ts', 'run_id, ${STARTED_COLUMNS}', 'build, $&'),
     patch('features/workflows/client.ts', 'run_id, $3::int', "'next', $&"),

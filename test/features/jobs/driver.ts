@@ -14,7 +14,7 @@ const database = sql({ migrations: new URL('./', import.meta.url) })
 const Input = z.object({ label: z.string(), key: z.string() })
 
 type Entry = z.infer<typeof Input>
-type Mode = 'ignore' | 'replace'
+type Mode = 'ignore' | 'replace' | 'ignore-until-finished'
 
 /** Declares a job for the code that enqueues it. Limits are up to the declaration of the worker. */
 export function referTo(name = 'main', hasKey = true, onDuplicate: Mode = 'ignore') {

@@ -17,7 +17,9 @@ const STALL_MS = 30_000
 /** A queue of calls, each of which has its own timeout. */
 export class CallQueue {
   readonly #clock: World['clock']
-  readonly #waiting = new Set<PromiseWithResolvers<void>>()
+  /** The waiters are in two stacks, because removing the first element of a long array takes linear time. */
+  readonly #arrived: PromiseWithResolvers<void>[] = []
+  #next: PromiseWithResolvers<void>[] = []
   #freePlaces: number
   /** The monotonic time of the last success, or at which calls began to wait. */
   #progressMs = 0
@@ -44,30 +46,28 @@ export class CallQueue {
   }
 
   #wait(): Promise<void> {
-    if (this.#waiting.size >= WAITING_MAX)
+    const waiting = this.#arrived.length + this.#next.length
+    if (waiting >= WAITING_MAX)
       throw new HoldfastError('HF_OVERLOADED', {
         detail: `${WAITING_MAX} calls of this worker already wait for a connection`,
         fix: 'Use `jobs.enqueueMany`, or await the calls in parts.',
       })
-    if (this.#waiting.size === 0) this.#progressMs = this.#clock.monotonicMs()
+    if (waiting === 0) this.#progressMs = this.#clock.monotonicMs()
     const waiter = Promise.withResolvers<void>()
-    this.#waiting.add(waiter)
+    this.#arrived.push(waiter)
     return waiter.promise
   }
 
   #admitNext(): void {
-    const [next] = this.#waiting
-    if (next === undefined) this.#freePlaces += 1
-    else {
-      this.#waiting.delete(next)
-      next.resolve()
-    }
+    if (this.#next.length === 0) this.#next = this.#arrived.splice(0).toReversed()
+    const waiter = this.#next.pop()
+    if (waiter === undefined) this.#freePlaces += 1
+    else waiter.resolve()
   }
 
   #rejectAll(cause: unknown): void {
     const detail = `the call was not sent, because no earlier one has succeeded for ${STALL_MS} ms`
     const error = new HoldfastError('HF_DB_UNREACHABLE', { detail, cause })
-    for (const waiter of this.#waiting) waiter.reject(error)
-    this.#waiting.clear()
+    for (const waiter of [...this.#next.splice(0), ...this.#arrived.splice(0)]) waiter.reject(error)
   }
 }

@@ -6,7 +6,13 @@ import { assert, HoldfastError } from '../base/errors/index.ts'
 import { nodeClock } from '../base/world/index.ts'
 import { type Database, frameworkExecutor, type Statement } from '../db/index.ts'
 import { type RunningSystem, serviceContextOf } from '../host/index.ts'
-import { assertKnownOptions, type Rows, type System, type WorkerDeclarations, workerSystem } from '../model/index.ts'
+import {
+  assertKnownOptions,
+  type Rows,
+  type System,
+  type WorkerDeclarations,
+  workerSystem,
+} from '../model/index.ts'
 import { CallQueue } from './call-queue.ts'
 import { APPLICATION_POOL, type InternalServeOptions, ON_HOST_STARTED } from './internal-options.ts'
 import { standaloneWork, type StandaloneWork } from './jobs-in.ts'

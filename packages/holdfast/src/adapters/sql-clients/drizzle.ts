@@ -157,8 +157,10 @@ export interface DrizzleLike {
  */
 export function fromDrizzle(transaction: DrizzleLike): SqlExecutor {
   assertNotClient('Drizzle', usesPool(transaction))
-  return createExternalExecutor('Drizzle', Reflect.get(transaction, 'dialect'), async (text, params) =>
-    toRows(await transaction.execute(withParams(text, params))),
+  return createExternalExecutor(
+    'Drizzle',
+    Reflect.get(transaction, 'dialect'),
+    async (text, params) => toRows(await transaction.execute(withParams(text, params))),
   )
 }
 

@@ -201,9 +201,9 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
  * `ids` and that this worker could run. After `PASSED_MAX` newer items, it settles for one of those.
  */
 const nextItemSql = (table: string): string => `
-  select wake_at as next_at, bucket
+  select wake_at as next_at, id as next_id, bucket
   from (
-    select wake_at, bucket, version,
+    select wake_at, id, bucket, version,
       row_number() over (order by wake_at rows unbounded preceding) as position
     from hf.${table}
     where ${IN_LANE}
@@ -237,11 +237,14 @@ const rotateLanesSql = (table: string): string => `
 
   -- What is left in each of those lanes.
   lane_after as materialized (
-    select lane.*, ids is not null as has_claimed, is_held, next_at, bucket, newer_at, newer_version
+    select lane.*, ids is not null as has_claimed, is_held, next_at, bucket, newer_at, newer_version,
+      -- The next item, if it would have been claimed but for another transaction's lock.
+      case when has_room or next_at < last_at then next_id end as skipped_id
     from lane
     -- The items that have left the lane. If fewer than its share have started, its key has room.
     cross join lateral (
-      select array_agg(id) as ids, count(owner) = share and "heldUntilMs" is not null as is_held
+      select array_agg(id) as ids, count(owner) = share and "heldUntilMs" is not null as is_held,
+        count(*) < share as has_room, max("readyAt") as last_at
       from claimed
       where ordinality = lane.ordinality
     ) as served
@@ -251,11 +254,12 @@ const rotateLanesSql = (table: string): string => `
   ),
 
   -- Add one turn for each lane that has a next item. If a limit or a circuit breaker now holds its
-  -- key back, the turn lies in the future, and "held_by" lets a wakeup find it.
+  -- key back, the turn lies in the future, and "held_by" lets a wakeup find it. Otherwise
+  -- "held_by" names a skipped item, so that the transactions that keep locking it can give way.
   new_key_turns as (
     insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, held_by, turn_at)
     select line, account, rank, tenant, key, next_at,
-      case when is_held then scope end,
+      case when is_held then scope else skipped_id::text end,
       case
         when is_held then ${atMs('"heldUntilMs"')} + ${SHUFFLE_DELAY}
         else ${afterMs(LANE_DELAY_MS)}

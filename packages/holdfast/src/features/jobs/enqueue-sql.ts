@@ -66,6 +66,7 @@ declare
   holders jsonb;
   holder record;
   earlier record;
+  awaits_retry boolean;
   withdrawn text[] := '{}';
 begin
   if on_duplicate is null then ${INSERT};
@@ -96,7 +97,7 @@ begin
 
     elsif on_duplicate = 'replace' then
       -- Lock the earlier job (E5). This weak lock does not delay the renewal of a lease.
-      select status <> 'running' and final_error is null and started_at >= enqueued_at as awaits_retry into earlier
+      select status <> 'running' and final_error is null and started_at >= enqueued_at into awaits_retry
       from hf.job
       where ${HAS_KEY}
         and started_at is not null
@@ -108,7 +109,7 @@ begin
         expires_at = case when status <> 'running' then clock_timestamp() + retention_ms * interval '1 millisecond' end
       where ${HAS_KEY}
         and started_at is not null
-        and earlier.awaits_retry;
+        and awaits_retry;
 
     elsif on_duplicate = 'ignore-until-finished' and holder.is_new and not earlier.is_canceled then
       -- Withdraw the job that was just inserted, and return the earlier one.
@@ -121,6 +122,8 @@ begin
   return holders || jsonb_object(withdrawn);
 end $$;
 comment on function hf.enqueue_jobs is 'Internal. Applications call enqueue';
+comment on column hf.job_key_turn.held_by is
+  'The scope whose limit or circuit breaker has postponed the turn, or the ID of a locked job that a claim has skipped';
 `
 
 const DECLARATIONS = `

@@ -45,7 +45,9 @@ export function createHeartbeat(context: ServiceContext, jobs: readonly Job[]): 
     name: 'worker heartbeat',
     abandonMs: 1_000,
     async step() {
-      const [added] = await queryWithRelaySettings(database, [{ text: HEARTBEAT, params, isPlannedOnce: true }])
+      const [added] = await queryWithRelaySettings(database, [
+        { text: HEARTBEAT, params, isPlannedOnce: true },
+      ])
       // If the row was missing, a truncation or a restore may have removed the declarations too.
       if (added?.rowCount === 1) await database.queryAll([declareStatement(jobs, 'add-missing')])
       return HEARTBEAT_MS

@@ -9,7 +9,13 @@
  *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
  */
 import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { type Executor, IN_CURRENT_BUCKET, inMs, PRODUCER_CONDITION, STUCK_AFTER_SQL } from '../../db/index.ts'
+import {
+  type Executor,
+  IN_CURRENT_BUCKET,
+  inMs,
+  PRODUCER_CONDITION,
+  STUCK_AFTER_SQL,
+} from '../../db/index.ts'
 import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'

@@ -1,0 +1,72 @@
+/** An enqueue looked up the schema, inserted and notified, each in its own statement. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { drizzle } from 'drizzle-orm/node-postgres'
+import type { SqlExecutor } from 'holdfast'
+import { fromDrizzle } from 'holdfast/drizzle'
+import { fromKysely } from 'holdfast/kysely'
+import { fromPg, fromPrisma, jobsIn, workflowsIn } from 'holdfast/node'
+import { Kysely, PostgresDialect } from 'kysely'
+import { Pool } from 'pg'
+import postgres from 'postgres'
+import { fromPostgresJs } from '../../../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
+import { latest, mail, openProducers, startOn, sweep, trial } from '../producer-rig.ts'
+
+type Work = (tx: SqlExecutor) => Promise<unknown>
+
+for (const query of ['', '?schema=app'])
+  test(`after its first use, every client adds work in one statement ${query}`, async (t) => {
+    await using rig = await openProducers(query)
+    const client = await rig.connect()
+    const pool = rig.stack.adopt(new Pool({ connectionString: rig.url }), (each) => each.end())
+    const sql = rig.stack.adopt(postgres(rig.url), (each) => each.end())
+    const [kysely, orm] = [new Kysely({ dialect: new PostgresDialect({ pool }) }), drizzle(pool)]
+    const prisma = {
+      _engine: {},
+      $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
+        (await client.query(text, values)).rows,
+      $executeRawUnsafe: () => assert.fail(),
+    }
+    const clients = {
+      pg: (work: Work) => work(fromPg(client)),
+      prisma: (work: Work) => work(fromPrisma({ ...prisma })),
+      kysely: (work: Work) => kysely.transaction().execute((tx) => work(fromKysely(tx))),
+      drizzle: (work: Work) => orm.transaction((tx) => work(fromDrizzle(tx))),
+      postgres: (work: Work) => sql.begin((tx) => work(fromPostgresJs(tx))),
+    }
+    for (const [name, transact] of Object.entries(clients)) {
+      const assertOne = (work: Work) =>
+        transact(async (tx) => {
+          const { mock } = t.mock.method(tx, 'query')
+          await work(tx)
+          assert.equal(mock.callCount(), 1, name)
+        })
+      await transact((tx) => jobsIn(tx).enqueue(mail, 0))
+      await assertOne((tx) => jobsIn(tx).enqueue(mail, 1))
+      await assertOne((tx) => workflowsIn(tx).start(trial, name))
+      for (const each of [mail, latest, sweep])
+        await assertOne((tx) => jobsIn(tx).enqueue(each, 1, { uniqueKey: 'k' }))
+    }
+    assert.equal((await client.query(`table ${query ? 'hf_app' : 'hf'}.job`)).rowCount, 5 * 3 + 3)
+  })
+
+test('a remembered schema is not used once there is a second one', async () => {
+  await using rig = await openProducers()
+  const client = await rig.connect()
+  await client.query('set search_path = app')
+  await jobsIn(fromPg(client)).enqueue(mail, 1)
+  await client.query('create schema app; create schema hf_app')
+  await (await startOn(`${rig.url}?schema=app&options=-csearch_path=app`)).drain()
+  await jobsIn(fromPg(client)).enqueue(mail, 2)
+  assert.deepEqual((await client.query('select input from hf.job')).rows, [{ input: 1 }])
+  assert.deepEqual((await client.query('select input from hf_app.job')).rows, [{ input: 2 }])
+})
+
+test('before the migration, a run starts and an enqueue says what to do', async () => {
+  await using rig = await openProducers()
+  const client = await rig.connect()
+  await client.query('drop function hf.enqueue_jobs, hf.notify_at_commit, hf.is_only_schema')
+  for (const id of ['a', 'b']) await workflowsIn(fromPg(client)).start(trial, id)
+  for (const tx of [fromPg(client), fromDrizzle(drizzle(client))])
+    await assert.rejects(jobsIn(tx).enqueue(mail, 1), { fix: /holdfast migrate/ })
+})

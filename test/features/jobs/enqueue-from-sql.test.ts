@@ -1,0 +1,86 @@
+/** The SQL function `hf.enqueue`, with the trigger of the guide. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { job } from 'holdfast'
+import { z } from 'zod'
+import { engines } from '../../support/databases.ts'
+import { script } from '../../support/migrating.ts'
+import { database, JobRig, media } from './rig.ts'
+
+const encode = job(media, database, {
+  name: 'encode',
+  input: z.object({ video: z.string(), format: z.string().default('av1') }),
+  version: 2,
+  upcast: { 1: (old: unknown) => ({ video: Object(old).id }) },
+  run() {},
+})
+const index = job(media, database, {
+  name: 'index',
+  input: z.string(),
+  key: (input) => input,
+  concurrency: { maxPerKey: 1 },
+  onDuplicate: 'replace',
+  retention: '3d',
+  run() {},
+})
+
+for (const engine of engines)
+  test(`hf.enqueue on ${engine.name}`, async (t) => {
+    await using rig = await JobRig.open(engine, { jobs: [encode, index] })
+    const enqueue = async (list: string, ...params: unknown[]) =>
+      (await rig.db.query<{ id: string }>(`select hf.enqueue(${list}) as id`, params)).rows[0]
+        ?.id ?? ''
+    const read = async (columns: string, id: string) =>
+      (await rig.db.query(`select ${columns} from hf.job where id = $1`, [id])).rows
+
+    await t.test(
+      "the guide's trigger survives a new version, and an invalid input is parked",
+      async () => {
+        const trigger = /## Enqueue from SQL.*?```sql(.*?)```/s.exec(
+          readFileSync('docs/build/jobs.md', 'utf8'),
+        )?.[1]
+        await script(
+          rig.db,
+          `create table videos (id text); ${trigger} insert into videos values ('intro')`,
+        )
+        const id = (await rig.outside().list(encode))[0]?.id ?? assert.fail()
+        await rig.until(encode, await enqueue(`'encode', '5', 2`), 'parked')
+        await rig.until(encode, id)
+        assert.deepEqual(await read('input', id), [{ input: { video: 'intro', format: 'av1' } }])
+      },
+    )
+
+    await t.test('it stores what TypeScript stores, under the same unique key', async () => {
+      const uniqueKey = 'a"\\\n\u0001\u007F/é😀'
+      const columns = `tenant, account, key, priority, version, status, retention_ms, input, context->'principal'`
+      for (const tenant of [undefined, 'ac"me']) {
+        const principal = tenant ? JSON.stringify({ id: 'ada', tenant }) : null
+        const list = `'index', '"a"', 1, '1 hour', 5, $1, 'a', $2::text::jsonb`
+        const jobs = rig.outside(tenant)
+        const id = await enqueue(list, uniqueKey, principal)
+        const other = await jobs.enqueue(index, 'a', { delay: '1h', priority: 5 })
+        assert.deepEqual(await read(columns, id), await read(columns, other.id))
+        assert.deepEqual(await jobs.enqueue(index, 'b', { delay: '1h', uniqueKey }), {
+          id,
+          isNew: false,
+        })
+        assert.equal(await enqueue(list, uniqueKey, principal), id)
+        assert.deepEqual(await read('input', id), [{ input: 'a' }])
+      }
+    })
+
+    await t.test('it rejects invalid arguments', async () => {
+      for (const list of [
+        `'unknown', '1', 1`,
+        `'index', '"no key"', 1`,
+        `'encode', '1', null`,
+        `'encode', '1', 1, priority => 101`,
+        `'encode', '1', 1, unique_key => ''`,
+        `'encode', '1', 1, principal => '{"tenant": "acme"}'`,
+      ])
+        await assert.rejects(enqueue(list), (error: Error) =>
+          /cannot enqueue/.test(String(error.cause)),
+        )
+    })
+  })
