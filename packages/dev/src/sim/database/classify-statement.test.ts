@@ -78,6 +78,8 @@ const statements: readonly (readonly [text: string, flags: readonly Flag[]])[] =
   ['set local app.tenant = 1', ['isControl']],
   ['set session app.tenant = 1', ['isControl', 'changesSettings']],
   ['select pg_advisory_lock(1)', ['usesSessionLock', 'writes', 'keepsBackend', 'commitsNothing']],
+  ['select hf.enqueue_jobs($1)', ['writes']],
+  ['select hf.enqueue($1, input, 1) from todo', ['writes', 'isUnsafeToReplay']],
   ['select id from hf.outbox', ['isReadOnly', 'commitsNothing']],
 ]
 

@@ -133,6 +133,9 @@ const WRITES_WHAT_IT_READS =
 /** Matches writes to the framework's tables, which do not depend on any other rows. */
 const FRAMEWORK_WRITE = /^\s*(?:insert\s+into|update|delete\s+from)\s+hf\./i
 
+/** Matches a call that adds jobs. It writes although its statement is a SELECT. */
+const ENQUEUES = /\bhf(?:_\w+)?\.enqueue(?:_jobs)?\s*\(/i
+
 /** Matches a call to any function except these pure functions and keywords. */
 const CALLS =
   /\b(?!(?:count|sum|min|max|avg|coalesce|greatest|least|exists|in|any|all|and|or|not|as|select|where|on|values|using)\b)\w+"?\s*\(/i
@@ -179,7 +182,9 @@ function classify(original: string): StatementInfo {
   const isOpaque = isScript || !KNOWN_KEYWORD.test(text)
   const isFrameworkWrite = FRAMEWORK_WRITE.test(text) || hasTag(original, 'independent-write')
   const calls = text.toLowerCase().match(QUALIFIED_CALLS) ?? []
-  const isUnsafeToReplay = !isFrameworkWrite && WRITES_WHAT_IT_READS.test(text)
+  const enqueues = ENQUEUES.test(text)
+  const isUnsafeToReplay =
+    (!isFrameworkWrite && WRITES_WHAT_IT_READS.test(text)) || (enqueues && /\bfrom\b/i.test(text))
   const keepsBackend = isOpaque || (!isFrameworkWrite && KEEPS_BACKEND.test(text))
   return {
     begins: BEGIN.test(text) && !isScript,
@@ -200,6 +205,7 @@ function classify(original: string): StatementInfo {
       isUnsafeToReplay ||
       keepsBackend ||
       isFrameworkWrite ||
+      enqueues ||
       calls.some((name) => LOCKING_FUNCTIONS.includes(name)) ||
       [LOCKS, LOCK_OR_SEQUENCE_CALL].some((each) => each.test(text)),
     isUnsafeToReplay,
@@ -215,7 +221,7 @@ function classify(original: string): StatementInfo {
     commits: /^(?:commit|end)(?:\s+(?:work|transaction))?$/i.test(text),
     ends: /^\s*(?:commit|end|rollback|abort)\b/i.test(text),
     rollsBack: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
-    commitsNothing: !isScript && /^\s*(?:select|rollback|abort)\b/i.test(text),
+    commitsNothing: !isScript && !enqueues && /^\s*(?:select|rollback|abort)\b/i.test(text),
     isUserStatement:
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     changesRows:

@@ -67,7 +67,8 @@ const INJECTED_ERRORS: readonly InjectedError[] = [
 ]
 
 const CONTROL = /^\s*(?:begin|start|set|savepoint|release|commit|end|rollback|abort)\b/i
-const WRITES = /\b(?:insert|update|delete|merge|truncate|create|alter|drop|lock)\b/i
+const WRITES =
+  /\b(?:insert|update|delete|merge|truncate|create|alter|drop|lock|enqueue(?:_jobs)?)\b/i
 
 /** Returns the errors that can be raised in place of this statement. */
 export function listInjectableErrors(text: string): readonly InjectedError[] {
