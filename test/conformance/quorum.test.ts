@@ -16,6 +16,7 @@ import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.t
 import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
 import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { poll } from '../../packages/holdfast/src/execution/work/poll.ts'
+import { JOB_TABLE } from '../../packages/holdfast/src/features/jobs/worker.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
@@ -188,7 +189,7 @@ const PATHS: Record<string, (database: Database) => Promise<unknown>> = {
     database.transaction(LONG, (tx) => runOnce(tx, 'key', async () => 1)),
   'the relay': fetchEvents,
   'a worker': (database) =>
-    poll(database, 'job', {
+    poll(database, JOB_TABLE, {
       queues: [{ name: 'booking', version: 1 }],
       fromMs: -Infinity,
       worker: 'me',

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job } from 'holdfast'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { engines } from '../../support/databases.ts'
 import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
 
@@ -98,7 +99,7 @@ for (const engine of engines) {
           wait,
         ])
         return (
-          await poll(rig.db, 'job', {
+          await poll(rig.db, JOB_TABLE, {
             queues: [encode],
             fromMs: -Infinity,
             worker: 'a',

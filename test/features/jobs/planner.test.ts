@@ -91,11 +91,11 @@ for (const isAnalyzed of [false, true]) {
       return [...claims.values()][0]?.row ?? assert.fail()
     }
     const runTwoJobs = async (): Promise<void> => {
-      const { timersFromMs } = await poll(db, 'job', SWEEP)
+      const { timersFromMs } = await poll(db, JOB_TABLE, SWEEP)
       const { fromMs } = await readPage(0)
       await measure('enqueue', () => jobsIn(db).enqueueMany(encode, entries(2)))
       await db.query(insert('scheduled', '0').replace('2000', '1'))
-      await measure('poll', () => poll(db, 'job', { ...SWEEP, fromMs: timersFromMs }))
+      await measure('poll', () => poll(db, JOB_TABLE, { ...SWEEP, fromMs: timersFromMs }))
       const { accounts } = await measure('turns', () => readPage(fromMs))
       const { items } = await measure('claim', () => claimTwo(accounts, timersFromMs))
       const [one, other] = items.map((each) =>
@@ -133,7 +133,7 @@ for (const isAnalyzed of [false, true]) {
     for (const status of ['ready', 'scheduled']) await db.query(insert(status, '1 hour'), [], LONG)
     await db.query(insert('ready', '1 hour', 'n'), [], LONG)
     await db.query(insert('ready', '1 hour', `''`, 'n'), [], LONG)
-    await measure('sweep', () => poll(db, 'job', SWEEP))
+    await measure('sweep', () => poll(db, JOB_TABLE, SWEEP))
     await runTwoJobs()
     await dump.query('begin isolation level repeatable read; select 1')
     await db.query(insert('scheduled', '-1 hour'), [], LONG)

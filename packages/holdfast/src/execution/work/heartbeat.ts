@@ -8,6 +8,7 @@ import { BackgroundLoop } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import type { Lease, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
+import { storeRenewalsSql } from './renewals.ts'
 import { renewSql } from './transitions.ts'
 
 /** The interval of the loop while attempts run. */
@@ -176,7 +177,7 @@ const IS_LEASED = `name = lease.name
   and owner = lease.owner`
 
 /** Selects a `LeaseReport` for each `Lease` in the JSON list `$1`, and renews the first `$2` of them. */
-const heartbeatSql = ({ table, wakesSql = '0' }: WorkTable): string => `
+const heartbeatSql = (kind: WorkTable): string => `
   -- The given leases, numbered so that the result has the same order.
   with lease as materialized (
     select *
@@ -187,24 +188,35 @@ const heartbeatSql = ({ table, wakesSql = '0' }: WorkTable): string => `
     ) with ordinality
   ),
 
-  -- Extend each lease and save its progress. A locked item is skipped, but is still reported as
-  -- held: the lock usually belongs to its own attempt, and no poll can take a locked item.
+  -- Extend each lease and save its progress. A locked item is skipped.
   renewed as (
-    update hf.${table} as item
+    update hf.${kind.table} as item
     set ${renewSql('item', '"leaseMs"')},
       progress = coalesce(lease.progress::jsonb, item.progress)
     from
       lease,
       lateral (
         select ctid
-        from hf.${table}
+        from hf.${kind.table}
         where ${IS_LEASED}
           and lease.ordinality <= $2::int
         for no key update skip locked
       ) as locked
     where item.ctid = locked.ctid
       and ${isHeldSql('item.bucket')}
-  )
+    returning lease.ordinality
+  ),
+
+  -- The leases that were skipped. A renewal of one that has been lost matches no item.
+  skipped as (
+    select *
+    from lease
+    where ordinality <= $2::int
+      and ordinality not in (select ordinality from renewed)
+  ),
+
+  -- Extend those without touching their items.
+  stored as (${storeRenewalsSql(kind, 'skipped')})
   select
     case
       when not ${isOwnedSql()} then 'elsewhere'
@@ -213,8 +225,8 @@ const heartbeatSql = ({ table, wakesSql = '0' }: WorkTable): string => `
     coalesce(found.wakes, 0) as wakes
   from lease
   left join lateral (
-    select case when is_canceled then 'canceled' else 'held' end as state, ${wakesSql} as wakes
-    from hf.${table} as item
+    select case when is_canceled then 'canceled' else 'held' end as state, ${kind.wakesSql ?? '0'} as wakes
+    from hf.${kind.table} as item
     where ${IS_LEASED}
     ${OPTIMIZATION_FENCE}
   ) as found on true

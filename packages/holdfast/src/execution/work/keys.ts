@@ -32,30 +32,43 @@ export function inLockOrder<T extends { readonly queue: QueueDefinition }>(all: 
   return all.toSorted((one, other) => (one.queue.name < other.queue.name ? -1 : 1))
 }
 
+/** Returns a `from` list with the postponed turns of each `given` scope, beginning with the lowest rank. */
+const heldTurnsSql = (table: string, locking = ''): string => `
+  given,
+  lateral (
+    select ctid as row_address, *
+    from hf.${table}_key_turn
+    where held_by = given.scope
+      and turn_at > now()
+    order by rank, turn_at
+    limit ${WOKEN_MAX}
+    ${locking}
+  ) as held`
+
+/** Moves those turns to the present. */
+const moveTurnsSql = (table: string): string => `
+  update hf.${table}_key_turn
+  set turn_at = clock_timestamp(),
+    held_by = null
+  where ctid = any(array(select row_address from ${heldTurnsSql(table, 'for update skip locked')}))`
+
 /**
- * Returns the end of a statement that wakes keys: it makes their postponed turns due now. The
+ * Adds a turn in the present for each of those turns. An application's transaction must not lock a turn, which could
+ * then stay at the head of its line and take the slots of other keys.
+ */
+const copyTurnsSql = (table: string): string => `
+  insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
+  select name, account, rank, tenant, key, from_at, clock_timestamp()
+  from ${heldTurnsSql(table)}`
+
+/**
+ * Returns the end of a statement that wakes keys with `moveTurnsSql` or `copyTurnsSql`. The
  * statement must begin with a common table expression `given`, which has a column `scope`.
  */
-const wakeSql = (table: string): string => `
-  -- Move the postponed turns of each scope to the present, beginning with the lowest rank.
+const wakeSql = (table: string, turnsSql: typeof moveTurnsSql): string => `
+  -- Give the lanes of each scope turns that are due now.
   woken as (
-    update hf.${table}_key_turn
-    set turn_at = clock_timestamp(),
-      held_by = null
-    where ctid = any(array(
-      select row_address
-      from
-        given,
-        lateral (
-          select ctid as row_address
-          from hf.${table}_key_turn
-          where held_by = given.scope
-            and turn_at > now()
-          order by rank, turn_at
-          limit ${WOKEN_MAX}
-          for update skip locked
-        ) as held
-    ))
+    ${turnsSql(table)}
     returning name, account, rank, turn_at
   )
 
@@ -107,7 +120,7 @@ const recordSql = (table: string): string => `
         where scope = breaker.scope
       )
   ),
-  ${wakeSql(table)}`
+  ${wakeSql(table, moveTurnsSql)}`
 
 /** Updates the circuit breakers of keys, and wakes the keys, in one round trip for all queues. @throws HF_DB_* */
 export async function recordOutcomes(
@@ -159,6 +172,6 @@ export function setRateStatement(
       where scope = $1
         and window_ms < $2::float8
     ),
-    ${wakeSql(table)}`
+    ${wakeSql(table, copyTurnsSql)}`
   return { text, params: rate === null ? [scope, declaredMs] : [scope, rate.perMs, rate.max] }
 }

@@ -33,6 +33,7 @@ import {
   selectHeldAccounts,
 } from './crashes.ts'
 import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
+import { isRenewedSql, purgeRenewalsSql } from './renewals.ts'
 import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
 import { linesSql } from './versions.ts'
 
@@ -102,7 +103,7 @@ const timersSql = (table: string, queues: string, condition: string, limit = '1'
   unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
   lateral (
     select ctid, status, owner, wake_at
-    from hf.${table}
+    from hf.${table} as item
     where name = wanted
       and status = waiting
       and ${USE_TIMER_INDEX}
@@ -201,13 +202,22 @@ const SET_READY_OR_PARKED = setStatusSql(
 )
 
 /** True for an expired timer, and for an expired lease that this worker may take over. */
-const IS_DUE = `wake_at between ${atMs('$2')} and now()
+const isDueSql = (kind: WorkTable): string => `wake_at between ${atMs('$2')} and now()
   and ${MAY_WAKE}
-  and (status <> 'running' or $5::boolean and id <> all($4::uuid[]))`
+  and (
+    status <> 'running'
+    or $5::boolean
+      and id <> all($4::uuid[])
+      and not ${isRenewedSql(kind, 'now()')}
+      and not (${kind.wouldWaitSql ?? 'false'})
+  )`
+
+const LATE_UNTIL = `now() + interval '${RENEWAL_MS_MAX} ms'`
 
 /** True for a lease that has expired or is about to, unless this worker is running its item. */
-const IS_LATE_LEASE = `waiting = 'running'
-  and wake_at between ${atMs('$2')} and now() + interval '${RENEWAL_MS_MAX} ms'
+const isLateLeaseSql = (kind: WorkTable): string => `waiting = 'running'
+  and wake_at between ${atMs('$2')} and ${LATE_UNTIL}
+  and not ${isRenewedSql(kind, LATE_UNTIL)}
   and id <> all($4::uuid[])`
 
 /**
@@ -224,7 +234,7 @@ const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
  * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
  * `$4` is `running` and `$5` is `mayTakeOver`.
  */
-const pollSql = (table: string): string => `
+const pollSql = (kind: WorkTable, { table } = kind): string => `
   -- Lock the items whose timers or leases have expired.
   with due as materialized (
     select
@@ -232,7 +242,7 @@ const pollSql = (table: string): string => `
       status = 'running' as was_running,
       -- An owner begins with the ID of its worker. Timers and released leases have no owner.
       coalesce(not starts_with(owner, $3), false) as is_crash
-    from ${timersSql(table, QUEUES, IS_DUE, `${BATCH_ROWS} for no key update skip locked`)}
+    from ${timersSql(table, QUEUES, isDueSql(kind), `${BATCH_ROWS} for no key update skip locked`)}
   ),
 
   -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
@@ -261,7 +271,7 @@ const pollSql = (table: string): string => `
       from woken
       where was_running
     ) as expired,
-    not $5 and exists (select from ${timersSql(table, QUEUES, IS_LATE_LEASE)}) as "hasLateLeases",
+    not $5 and exists (select from ${timersSql(table, QUEUES, isLateLeaseSql(kind))}) as "hasLateLeases",
     (
       select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
       from ${timersSql(table, QUEUES, IS_OVERDUE)}
@@ -298,10 +308,14 @@ export interface PollRequest {
 }
 
 /** Makes the items ready whose timers or leases have expired. */
-export async function poll(database: Database, table: string, request: PollRequest): Promise<Poll> {
+export async function poll(
+  database: Database,
+  kind: WorkTable,
+  request: PollRequest,
+): Promise<Poll> {
   const { queues, fromMs, worker, running, mayTakeOver } = request
   const params = [namesOf(queues), fromMs, worker, running, mayTakeOver, versionsOf(queues)]
-  return selectOne(database, pollSql(table), ...params)
+  return selectOne(database, pollSql(kind), ...params)
 }
 
 /** Locks and selects a batch of the rows that have expired since `$1`. */
@@ -323,7 +337,10 @@ const endOfFullBatchSql = (batch: string): string =>
   `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
 
 /** `$1` is the time at which the scans begin, in milliseconds since the Unix epoch. */
-const purgeSql = ({ table, isNeededSql, onDeletedSql = 'null' }: WorkTable): string => `
+const purgeSql = (
+  kind: WorkTable,
+  { table, isNeededSql, onDeletedSql = 'null' } = kind,
+): string => `
   -- Lock finished items whose retention has ended.
   with items as (${expiredSql(table, IS_OWNED, `ctid, expires_at, ${isNeededSql} as is_needed`)}),
 
@@ -337,6 +354,9 @@ const purgeSql = ({ table, isNeededSql, onDeletedSql = 'null' }: WorkTable): str
     delete from hf.${table}_breaker
     where ctid = any(array(${expiredSql(`${table}_breaker`, USE_BREAKER_EXPIRY_INDEX, 'ctid')}))
   ),
+
+  -- Remove the renewals that have expired.
+  renewals as (${purgeRenewalsSql(kind, BATCH_ROWS)}),
 
   -- Keep the items that are still needed for another day.
   kept as (

@@ -170,11 +170,16 @@ export async function confirmStarts(
   table: string,
   owner: string,
 ): Promise<void> {
-  // $1 is the ID of the claim.
+  // $1 is the ID of the claim. A start that `setRate` has locked keeps its later expiry.
   const text = `
     update hf.${table}_start
     set expires_at = ${inMs('window_ms')}
-    where owner = $1
+    where ctid = any(array(
+        select ctid
+        from hf.${table}_start
+        where owner = $1
+        for no key update skip locked
+      ))
       and ${isHeldSql()}`
   await queryByIndex(database, { text, params: [owner], isPlannedOnce: true })
 }

@@ -10,6 +10,7 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import { executeTransaction } from '../../execution/index.ts'
 import { classifyError } from '../../execution/work/index.ts'
 import { fence, type JobLease } from './lease.ts'
+import { limitLockWait, withShortLockWaits } from './lock-waits.ts'
 import { addReceipts } from './receipts.ts'
 
 /** The time limits of a transaction of a job or a workflow. */
@@ -48,14 +49,15 @@ export async function commitFenced<T>(
   const locksFirst = (service.db.isolation ?? 'read committed') !== 'read committed'
   let hasStarted = false
   const run: typeof work = async (tx, context) => {
-    if (locksFirst) await tx.queryAll([fence(lease, ['lock'])])
+    if (locksFirst) await tx.queryAll(limitLockWait([fence(lease, ['lock'])], timeoutMs))
     hasStarted = true
     const result = await work(tx, context)
-    for (const statement of save(result)) tx.beforeCommit(statement)
+    for (const statement of limitLockWait(save(result), timeoutMs)) tx.beforeCommit(statement)
     return result
   }
   try {
-    if (locksFirst) await database.queryAll([fence(lease, ['extend', timeoutMs, null])])
+    if (locksFirst)
+      await withShortLockWaits(database).queryAll([fence(lease, ['extend', timeoutMs, null])])
     return await executeTransaction(serviceContext, timeoutMs, run, {
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       storeReceipts: (receipts) => addReceipts(lease, receipts),
@@ -77,7 +79,7 @@ async function explainTimeout<T>(
   const isUnknown = isHoldfastError(error, 'HF_DB_COMMIT_UNKNOWN')
   if (findDatabaseError(isUnknown ? error.cause : error)?.code !== 'HF_DB_TIMEOUT') return error
   try {
-    await database.queryAll([fence(lease, ['lock'])])
+    await withShortLockWaits(database).queryAll([fence(lease, ['lock'])])
   } catch {
     return toWriteError(error)
   }

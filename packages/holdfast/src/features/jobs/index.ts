@@ -25,6 +25,7 @@ export { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '
 export { commitFenced, TRANSACTION_MS } from './fenced-commit.ts'
 export { WriteRetrier } from './write-retrier.ts'
 export { updateGroupSql, updateHeldSql } from './lease.ts'
+export { withShortLockWaits } from './lock-waits.ts'
 export { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from './tables.ts'
 export {
   addReceipts,

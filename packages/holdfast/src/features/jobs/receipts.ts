@@ -13,6 +13,7 @@ import { usesReceipts } from '../../execution/index.ts'
 import type { Call } from '../../model/index.ts'
 import { backgroundReceipts, type CallFactory } from '../../rpc/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { withShortLockWaits } from './lock-waits.ts'
 
 type JobKey = Readonly<Record<'name' | 'tenant' | 'id', string>>
 
@@ -73,7 +74,8 @@ export function recordingCalls(
         await result.catch(() => undefined)
         const { all } = receipts
         const added = all.filter((each) => !saved.includes(each))
-        if (added.length > 0) await persist(() => database.queryAll([addReceipts(claimed, added)]))
+        if (added.length > 0)
+          await persist(() => withShortLockWaits(database).queryAll([addReceipts(claimed, added)]))
         saved = all
         return result
       }

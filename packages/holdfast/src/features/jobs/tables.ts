@@ -161,10 +161,22 @@ comment on column hf.job_worker.versions is 'The version of the input for each n
 comment on column hf.job_worker.seen_at  is 'Last heartbeat of one of the workers';
 `
 
+const RENEWALS = `
+create table hf.job_renewal (
+  id         uuid not null,
+  owner      text not null,
+  expires_at timestamptz not null,
+  primary key (id, owner)
+);
+create index job_renewal_expiry on hf.job_renewal (expires_at);
+comment on table hf.job_renewal is 'Extends the leases of running jobs whose rows another transaction has locked';
+`
+
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'jobs', sql: INITIAL },
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
   { number: 3, name: 'workers', sql: WORKERS },
   { number: 4, name: 'enqueue', sql: ENQUEUE_FUNCTIONS },
+  { number: 4, name: 'renewals', sql: RENEWALS },
 ]

@@ -13,6 +13,7 @@ import { StoredValues } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import type { Lease } from '../../execution/work/index.ts'
 import type { Workflow } from '../../model/index.ts'
+import { withShortLockWaits } from '../jobs/index.ts'
 
 const BATCH_MS = 50
 const CHUNKS_MAX = 100_000
@@ -149,8 +150,9 @@ export class OutputWriter {
   async #append({ steps, texts }: Batch): Promise<void> {
     const { serviceContext, lease, persist, onSaved } = this.#options
     const { name, tenant, id, owner } = lease
+    const database = withShortLockWaits(serviceContext.database)
     const query = (text: string, ...params: unknown[]) =>
-      persist(() => queryByIndex<{ last: number }>(serviceContext.database, { text, params }))
+      persist(() => queryByIndex<{ last: number }>(database, { text, params }))
     const last = this.#last ?? (await query(SELECT_LAST, id)).rows[0]?.last ?? 0
     if (last + texts.length > CHUNKS_MAX) throw tooManyChunks()
     this.#last = last + texts.length

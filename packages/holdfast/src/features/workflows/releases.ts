@@ -382,15 +382,19 @@ export async function checkRelease(
 
 /**
  * Parks the waiting run with the name `$1` and the ID `$2`, with the error `$3`. The queue offers the run again within
- * a minute, so that a release that fits can continue it.
+ * a minute, so that a release that fits can continue it. A locked run is left to its next attempt.
  */
 const PARK = `
   update hf.job
   set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
-  where name = $1
-    and run_id = $2
-    and status = 'scheduled'
-    and ${isHeldSql()}`
+  where ${isHeldSql()}
+    and ctid = any(array(
+      select ctid
+      from hf.job
+      where name = $1
+        and run_id = $2
+        and status = 'scheduled'
+      for no key update skip locked))`
 
 /** Makes parked runs due now, because the starting release may fit them. `$1` has its names and `$2` their versions. */
 const OFFER_PARKED = `

@@ -41,6 +41,7 @@ import {
   deriveKey,
   recordingCalls,
   TRANSACTION_MS,
+  withShortLockWaits,
   WriteRetrier,
 } from '../jobs/index.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
@@ -337,7 +338,7 @@ export class WorkflowAttempt implements WorkAttempt {
       originOf(serviceContext, undefined, undefined),
     )
     const status = await this.#retrier.persist(() =>
-      release(serviceContext.database, 'job', this.lease, { ...next, record }),
+      release(withShortLockWaits(serviceContext.database), 'job', this.lease, { ...next, record }),
     )
     if (isLost)
       this.#reporter.report({
@@ -443,7 +444,7 @@ export class WorkflowAttempt implements WorkAttempt {
     try {
       const statements = this.#statementsOf(save)
       const results = await this.#retrier.persist(() =>
-        serviceContext.database.queryAll(statements, { isAtomic: true }),
+        withShortLockWaits(serviceContext.database).queryAll(statements, { isAtomic: true }),
       )
       statements.at(-1)?.onRows?.(results.at(-1)?.rows ?? [])
       return true
