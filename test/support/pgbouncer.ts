@@ -24,8 +24,8 @@ export async function startPgBouncer(
   urls: readonly [string, ...string[]],
   mode: 'session' | 'transaction',
   settings: readonly string[] = [],
+  program: string = process.env['TEST_PGBOUNCER'] ?? requireServer('pgbouncer'),
 ): Promise<PgBouncer> {
-  const program = process.env['TEST_PGBOUNCER'] ?? requireServer('pgbouncer')
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-pgbouncer-'))
   const port = await freePorts(1)
   const users = urls.map((url) => new URL(url)).map((u) => `"${u.username}" "${u.password}"\n`)

@@ -40,7 +40,7 @@ export function nodeWorld(network: Network): World {
 export async function connectService(
   config: Config,
   service: Service,
-  { createIfMissing = true, shard, poolSize = config.poolSize }: ConnectOptions = {},
+  { createIfMissing = true, shard, poolSize = config.poolSize, onListenError }: ConnectOptions = {},
 ): Promise<ConnectionPool> {
   const postgres = postgresOptionsOf(config, service, shard)
   const { name, url } = locate(config, service, shard)
@@ -56,11 +56,29 @@ export async function connectService(
     else if (!(await databaseExists(databaseUrl, database, postgres)))
       throw missingDatabaseError(service, describeDatabase(databaseUrl, database), shard)
   }
-  return connectPostgres({ ...postgres, poolSize })
+  const listenUrl = listenUrlOf(config, service, shard)
+  const listen = listenUrl && onListenError ? { url: listenUrl, onError: onListenError } : undefined
+  return connectPostgres({ ...postgres, poolSize, listen })
+}
+
+/** Returns the direct URL of a database. A service that overrides `DATABASE_URL` does not use the shared one. */
+function listenUrlOf(
+  config: Config,
+  { name }: Service,
+  shard: string | undefined,
+): string | undefined {
+  const { listenUrl, listenUrls, databaseUrl, databaseUrls } = config
+  const shards = config.shards.get(name) ?? []
+  const found = shards.find((each) => each.name === shard) ?? shards[0]
+  if (found !== shards[0]) return found?.listenUrl
+  const isShared = databaseUrl === undefined || !databaseUrls.has(name)
+  return found?.listenUrl ?? listenUrls.get(name) ?? (isShared ? listenUrl : undefined)
 }
 
 interface ConnectOptions extends Pick<PostgresOptions, 'poolSize'> {
   readonly createIfMissing?: boolean
+  /** Receives the problems of `DATABASE_LISTEN_URL`, which is used only with this option. */
+  readonly onListenError?: (error: HoldfastError) => void
   /** The shard of a sharded service. @defaultValue the first */
   readonly shard?: string | undefined
 }

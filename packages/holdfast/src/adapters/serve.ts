@@ -32,7 +32,7 @@ import {
   assertKnownOptions,
 } from '../model/index.ts'
 import { toCredentials } from '../rpc/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
+import { reportError, type TelemetryListener } from '../telemetry/index.ts'
 import { createAdminApi, openAdminPort } from './admin-port.ts'
 import { assertValidEtcd } from './campaign.ts'
 import { httpNetwork } from './http/network.ts'
@@ -255,7 +255,7 @@ async function start(
       nodeEnv,
       overrides: options.overrides,
       worker: readWorkerSettings(options, environment),
-      ...createConnectors(system, config),
+      ...createConnectors(system, config, onTelemetry),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,
       onHostStarted(host) {
@@ -294,6 +294,7 @@ function mergeCredentials(
 function createConnectors(
   system: System,
   config: Config,
+  onTelemetry: TelemetryListener,
 ): Pick<SystemOptions, 'connect' | 'connectReplicas' | 'replicationUrlOf'> {
   const sizes = new Map<string, Promise<number>>()
   const sizeOf = (service: Service, shard?: string): Promise<number> | undefined => {
@@ -305,7 +306,11 @@ function createConnectors(
   }
   return {
     connect: async (service, shard) =>
-      connectService(config, service, { shard, poolSize: await sizeOf(service, shard) }),
+      connectService(config, service, {
+        shard,
+        poolSize: await sizeOf(service, shard),
+        onListenError: (error) => reportError({ service, onTelemetry }, 'listen', error),
+      }),
     connectReplicas: (service) => connectReplicas(config, service),
     replicationUrlOf: (service, shard) => replicationUrlOf(config, service, shard),
   }

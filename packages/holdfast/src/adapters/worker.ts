@@ -39,7 +39,7 @@ export interface WorkerOptions
     > {
   /**
    * The application's `pg.Pool`. The worker opens its own connections with the same settings, so that a
-   * busy pool cannot cost jobs their leases.
+   * busy pool cannot cost jobs their leases. If it leads to a pooler, also set `DATABASE_LISTEN_URL`.
    *
    * @defaultValue the database of `DATABASE_URL`
    */

@@ -27,7 +27,7 @@ const bounds = { timeoutMs: 30_000 }
 const ONE_CONNECTION = ['default_pool_size = 1']
 
 const SESSION_STATE = `
-  select (select count(*)::int from pg_prepared_statements) as prepared,
+  select (select count(*)::int from pg_prepared_statements where name !~ '^PGBOUNCER_') as prepared,
     (select count(*)::int from pg_listening_channels()) as channels,
     (select count(*)::int from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()) as locks,
     array(select name::text from pg_settings where source = 'session' and name <> 'application_name'

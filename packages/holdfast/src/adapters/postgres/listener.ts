@@ -7,7 +7,7 @@
  *   E2. `onNotification` is called with an empty payload after each connect, to cover notifications
  *       that were missed while disconnected.
  *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
- *       client has the server connection next.
+ *       client has the server connection next. `listen-url.ts` connects past the pooler.
  */
 import { Wakeup } from '../../base/async/index.ts'
 import { qualify } from '../../db/index.ts'
@@ -61,7 +61,7 @@ export class Listener {
         if (connection.session?.isPooled === true) return connection.endInBackground()
         await this.#listen(connection, stop).finally(() => connection.destroy())
       } catch {
-        // E1: ignored, because the pool's other connections report the same failure.
+        // E1: ignored, because the pool's other connections or `ListenConnector` report the failure.
       }
       await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
     }

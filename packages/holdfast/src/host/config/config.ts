@@ -30,6 +30,10 @@ import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
 /** A validated configuration. */
 export interface Config extends ReplicaConfig {
+  /** The direct URL of the database in `databaseUrl`, for LISTEN. */
+  readonly listenUrl: string | undefined
+  /** The same for individual services, by service name. */
+  readonly listenUrls: ReadonlyMap<string, string>
   /** The bind address of the public port. */
   readonly host: string
   /** The bind address of the services' internal ports. */
@@ -148,6 +152,10 @@ export function readConfig(environment: Environment, system: System): Config {
     databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
     databaseUrls: readByName(names, (name) =>
       readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
+    ),
+    listenUrl: readDatabaseUrl(environment, 'DATABASE_LISTEN_URL', problems),
+    listenUrls: readByName(names, (name) =>
+      readDatabaseUrl(environment, `DATABASE_LISTEN_URL_${toEnvName(name)}`, problems),
     ),
     ...readReplicaConfig(environment, system.services, toEnvName, problems),
     databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),

@@ -11,6 +11,7 @@ export interface ShardConfig {
   readonly passwordFile: string | undefined
   /** How the servers of the other shards reach this one during a move. */
   readonly replicationUrl: string | undefined
+  readonly listenUrl: string | undefined
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -69,6 +70,7 @@ export function readShardConfig(
       url: index === 0 ? undefined : readUrl(`DATABASE_URL_${suffix}`),
       passwordFile: environment[`DATABASE_PASSWORD_FILE_${suffix}`] || undefined,
       replicationUrl: readUrl(`DATABASE_REPLICATION_URL_${suffix}`),
+      listenUrl: readUrl(`DATABASE_LISTEN_URL_${suffix}`),
     }
   })
 }
