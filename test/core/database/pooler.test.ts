@@ -31,7 +31,7 @@ async function openPooler(stack: CleanupStack, ...settings: string[]) {
 }
 
 /** Starts a worker on the application's pool. Each of its jobs writes one row. */
-async function openWorker(stack: CleanupStack, url: string, environment = {}) {
+async function openWorker(stack: CleanupStack, url: string, DATABASE_LISTEN_URL: string) {
   await queryOnce(url, 'create table if not exists written (id text)')
   const starts: string[] = []
   const errors: string[] = []
@@ -46,7 +46,7 @@ async function openWorker(stack: CleanupStack, url: string, environment = {}) {
   const worker = await startWorker({
     jobs: [write],
     pool: new Pool({ connectionString: url }),
-    environment: { HOLDFAST_LOG_OUTPUT: 'none', ...environment },
+    environment: { HOLDFAST_LOG_OUTPUT: 'none', DATABASE_LISTEN_URL },
     onTelemetry: (event) => void (event.type === 'error' && errors.push(String(event.error))),
   })
   stack.defer(() => worker.drain())
@@ -59,8 +59,8 @@ async function openWorker(stack: CleanupStack, url: string, environment = {}) {
 
 test('each claim uses a plan that the server has kept', async () => {
   await using stack = new CleanupStack()
-  const { url } = await openPooler(stack, 'default_pool_size = 1')
-  const { runOne } = await openWorker(stack, url)
+  const { url, direct } = await openPooler(stack, 'default_pool_size = 1')
+  const { runOne } = await openWorker(stack, url, direct)
 
   for (let count = 0; count < 10; count += 1) await runOne()
 
@@ -80,9 +80,13 @@ test('each claim uses a plan that the server has kept', async () => {
 
 test('nothing stays prepared behind a pooler that does not track statements', async () => {
   await using stack = new CleanupStack()
-  const { url } = await openPooler(stack, 'default_pool_size = 1', 'max_prepared_statements = 0')
+  const { url, direct } = await openPooler(
+    stack,
+    'default_pool_size = 1',
+    'max_prepared_statements = 0',
+  )
 
-  await (await openWorker(stack, url)).runOne()
+  await (await openWorker(stack, url, direct)).runOne()
 
   assert.deepEqual(await queryOnce(url, 'select name from pg_prepared_statements'), [])
 })
@@ -95,12 +99,12 @@ for (const [before, command] of [
 ] as const) {
   test(`each job starts and writes once if the pooler receives \`${command}\` under load`, async () => {
     await using stack = new CleanupStack()
-    const { url, admin } = await openPooler(
+    const { url, direct, admin } = await openPooler(
       stack,
       'default_pool_size = 3',
       `max_prepared_statements = ${before}`,
     )
-    const { runOne, starts, errors } = await openWorker(stack, url)
+    const { runOne, starts, errors } = await openWorker(stack, url, direct)
     const runMany = () => Promise.all(Array.from({ length: 15 }, runOne))
 
     await runMany()
@@ -152,13 +156,13 @@ test("a direct URL receives each notification on the channel of the pool's schem
 test('a worker listens on DATABASE_LISTEN_URL, or reports why it cannot and keeps working', async () => {
   await using stack = new CleanupStack()
   const { url, direct } = await openPooler(stack)
-  for (const [DATABASE_LISTEN_URL, reason] of [
+  for (const [listenUrl, reason] of [
     [url, /is a pooler/],
     [await freshPostgresUrl(), /is not the same database/],
     ['postgres://ada:secret@127.0.0.1:1/shop', /127.0.0.1:1\/shop: the connection was refused/],
   ] as const) {
     await using own = new CleanupStack()
-    const { runOne, errors } = await openWorker(own, url, { DATABASE_LISTEN_URL })
+    const { runOne, errors } = await openWorker(own, url, listenUrl)
     const report = await eventually(() => errors[0])
     assert.match(report, /DATABASE_LISTEN_URL cannot be used/)
     assert.match(report, reason)
@@ -166,7 +170,7 @@ test('a worker listens on DATABASE_LISTEN_URL, or reports why it cannot and keep
     await runOne()
   }
 
-  const { errors } = await openWorker(stack, url, { DATABASE_LISTEN_URL: direct })
+  const { errors } = await openWorker(stack, url, direct)
 
   const text = `select from pg_stat_activity where datname = current_database() and query like 'listen %'`
   await eventually(async () => (await queryOnce(direct, text)).length === 1)
