@@ -149,14 +149,7 @@ export function readConfig(environment: Environment, system: System): Config {
         { fallback: 0, min: 1, max: 100 },
         problems,
       ) || undefined,
-    databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
-    databaseUrls: readByName(names, (name) =>
-      readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
-    ),
-    listenUrl: readDatabaseUrl(environment, 'DATABASE_LISTEN_URL', problems),
-    listenUrls: readByName(names, (name) =>
-      readDatabaseUrl(environment, `DATABASE_LISTEN_URL_${toEnvName(name)}`, problems),
-    ),
+    ...readDatabaseUrls(environment, names, problems),
     ...readReplicaConfig(environment, system.services, toEnvName, problems),
     databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),
     shards: readShards(environment, system, problems),
@@ -313,6 +306,23 @@ function readDatabaseUrl(
     `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
   )
   return undefined
+}
+
+function readDatabaseUrls(
+  environment: Environment,
+  names: readonly string[],
+  problems: string[],
+): Pick<Config, 'databaseUrl' | 'databaseUrls' | 'listenUrl' | 'listenUrls'> {
+  return {
+    databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
+    databaseUrls: readByName(names, (name) =>
+      readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
+    ),
+    listenUrl: readDatabaseUrl(environment, 'DATABASE_LISTEN_URL', problems),
+    listenUrls: readByName(names, (name) =>
+      readDatabaseUrl(environment, `DATABASE_LISTEN_URL_${toEnvName(name)}`, problems),
+    ),
+  }
 }
 
 function readShards(
