@@ -17,6 +17,9 @@ const TIMEOUT = { timeout: 50_000 }
 const LOG = 'insert into log values ($1)'
 const MIGRATIONS = [{ number: 1, name: 'log', sql: 'create table log (line text)' }]
 
+/** A large pool lets the transactions of the locked items wait at the same time, which shortens the test. */
+const usage = () => ({ used: 0, max: 30, waiting: 0 })
+
 /** Starts a worker. `inside` uses the application's transaction, and `outside` commits at once. */
 async function openRig(stack: CleanupStack, work: { jobs: Job[]; workflows?: Workflow[] }) {
   const pool = await postgres.fresh()
@@ -27,7 +30,6 @@ async function openRig(stack: CleanupStack, work: { jobs: Job[]; workflows?: Wor
   const addWorker = async () => {
     const process = time.createProcess()
     const declared = service(media, database, { ...work, handlers: {} })
-    const usage = () => ({ used: 0, max: 30, waiting: 0 })
     const host = assembleHost({
       service: declared,
       system: system('studio', { services: [declared] }),

@@ -19,6 +19,13 @@ const SELECT_BLOCKED = `
     and wait_event_type = 'Lock'
     and cardinality(pg_blocking_pids(pid)) > 0`
 
+/** The short timeouts of `lock-waits.ts` run in real time, so a seed would not repeat them. */
+function withoutLockTimeout(statement: Statement): Statement {
+  return statement.text.includes(`set_config('lock_timeout', $1`)
+    ? { ...statement, params: ['0'] }
+    : statement
+}
+
 /** Schedules the statements of several pools. */
 export class Lockstep implements Disposable {
   readonly #source: ConnectionPool
@@ -49,8 +56,11 @@ export class Lockstep implements Disposable {
         const raw =
           free.pop() ?? (await new Promise<Connection>((resolve) => waiting.push(resolve)))
         const connection = intercept(raw, (send) => this.#schedule(send))
+        const { runPipelined } = connection
         return {
           ...connection,
+          runPipelined:
+            runPipelined && ((all, results) => runPipelined(all.map(withoutLockTimeout), results)),
           release: ({ broken }) =>
             void (broken ? connection.script('rollback').then(() => giveBack(raw)) : giveBack(raw)),
         }
