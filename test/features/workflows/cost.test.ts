@@ -16,7 +16,8 @@ const START = ['begin, insert hf.job', 'commit']
 /** A poll for ready runs precedes it. All runs that are ready share both. */
 const CLAIM = 'select, update hf.job'
 
-const SAVE_WITH_STEP = 'insert hf.job, commit'
+/** The two selects set and restore the lock timeout of the save. */
+const SAVE_WITH_STEP = 'select, insert hf.job, select, commit'
 
 /** The number of these depends on the time that has passed. */
 const isPeriodic = (text: string): boolean =>

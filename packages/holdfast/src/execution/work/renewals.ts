@@ -2,7 +2,7 @@
  * Renews the leases of locked items in a separate table, `_renewal` (ADR 0120).
  *
  * A lease normally ends at the `wake_at` of its item, which the heartbeat cannot update while an application's
- * transaction has locked the row. No poll can take a locked item either, but one could as soon as that transaction ends.
+ * transaction has locked the row. No poll can take a locked item either, but one could once that transaction ends.
  *
  * Invariant: a lease lasts until the later of `wake_at` and the `expires_at` of its renewal.
  *
