@@ -5,7 +5,7 @@ import { fromPg, jobsIn, startWorker } from 'holdfast/node'
 import { z } from 'zod'
 import { type Library, type Payload, type Settings, TYPES, WORKER_POOL_SIZE } from './library.ts'
 
-/** The worker holds as many jobs as Graphile Worker's local queue. Each type keeps its default of 20 slots. */
+/** The worker holds as many jobs as Graphile Worker's local queue. */
 const FAST_SETTINGS = { concurrency: 500 }
 
 const Input = z.object({ orderId: z.string(), sentMs: z.number() })

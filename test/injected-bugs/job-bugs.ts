@@ -33,8 +33,8 @@ export const jobBugs: readonly Bug[] = [
     patches: [
       {
         file: 'packages/holdfast/src/features/jobs/lease.ts',
-        original: 'job.owner = $4 and',
-        replacement: '$4::text is not null and',
+        original: "isLeasedSql('$4',",
+        replacement: "isLeasedSql('job.owner is not false and $4::text is not null',",
       },
     ],
   },

@@ -125,8 +125,8 @@ for (const engine of engines) {
 
     const core = await addedBy(plain)
 
-    // The host adds one more, `hf.owner`. Six are the work queue of the events.
-    assert.ok(core.length + 1 <= 21, core.join())
+    // The host adds one more, `hf.owner`. Six are the work queue of the events, and one holds notifications.
+    assert.ok(core.length + 1 <= 22, core.join())
     assert.deepEqual(await addedBy(withLeader), ['leader', 'token_epoch'])
     assert.deepEqual(await addedBy(withReplicaQuery), ['heartbeat'])
     assert.ok((await addedBy(withSchedule)).every((name) => name.startsWith('job')))

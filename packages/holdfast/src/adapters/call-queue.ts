@@ -2,7 +2,7 @@
  * Makes a burst of calls of `worker.jobs` and `worker.workflows` wait in front of the worker's pool.
  *
  * In the pool's own queue, they would delay the worker's claims and completions. `ConnectionShare` does not fit either:
- * it examines every waiter for each free place, and its fixed timeout would reject the end of a large burst.
+ * its fixed timeout would reject the end of a large burst.
  *
  * Invariants:
  *   Q1. At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.

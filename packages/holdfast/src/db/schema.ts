@@ -60,5 +60,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
   },
   { number: 4, name: 'subscription_lines', sql: keyLineIndexSql('waiting_event') },
-  { number: 4, name: 'producers', sql: PRODUCER_TABLES },
+  { number: 5, name: 'producers', sql: PRODUCER_TABLES },
 ]

@@ -67,7 +67,8 @@ export const claimSql: (kind: WorkTable) => string = memoize(
   with moment as materialized (select clock_timestamp() as at),
   ${claimItemsSql(kind)},
   ${rotateLanesSql(kind.table)},
-  ${rotateAccountsSql(kind.table)},
+  ${removeAccountTurnsSql(kind.table)},
+  ${addAccountTurnsSql(kind.table)},
   ${addVersionTurnsSql(kind.table)}
   select
     line,
@@ -271,7 +272,7 @@ const rotateLanesSql = (table: string): string => `
     returning name as line, account, rank, turn_at
   )`
 
-const rotateAccountsSql = (table: string): string => `
+const removeAccountTurnsSql = (table: string): string => `
   -- The given accounts, in the order of their turns.
   visited as materialized (
     select *
@@ -306,8 +307,9 @@ const rotateAccountsSql = (table: string): string => `
   old_account_turns as (
     delete from hf.${table}_account_turn
     where ctid = any(array(select unnest(turns) from account_ranks))
-  ),
+  )`
 
+const addAccountTurnsSql = (table: string): string => `
   -- For each account and rank, find the earliest turn of a lane that exists after this statement.
   -- It is either a new turn, or the first one that this statement has not removed.
   first_key_turns as materialized (

@@ -178,5 +178,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
   { number: 3, name: 'workers', sql: WORKERS },
   { number: 4, name: 'enqueue', sql: ENQUEUE_FUNCTIONS },
-  { number: 4, name: 'renewals', sql: RENEWALS },
+  { number: 5, name: 'renewals', sql: RENEWALS },
 ]
