@@ -74,6 +74,8 @@ export class Journal {
   readonly restartedSteps: string[] = []
   /** The number of chunks that each step which has just succeeded has written. */
   readonly writtenChunks: Map<string, number> = new Map()
+  /** The JSON of the recent entries as they were last written, by name. Copies share it, because few entries change. */
+  texts: Map<string, { readonly entry: Entry; readonly text: string }> = new Map()
   isChanged = false
   /** True after `rewind`. An earlier execution of the function then no longer matches the journal. */
   isRewound = false
@@ -146,7 +148,15 @@ export class Journal {
 
   copy(): Journal {
     const { header, phase, hasArchive } = this
-    return new Journal({ header, phase, entries: this.#entries, recent: this.#recent, hasArchive })
+    const copy = new Journal({
+      header,
+      phase,
+      entries: this.#entries,
+      recent: this.#recent,
+      hasArchive,
+    })
+    copy.texts = this.texts
+    return copy
   }
 
   get(name: string): Entry | undefined {
@@ -242,6 +252,7 @@ export class Journal {
   /** Notes that the recent entries move to `hf.workflow_step`. They are lost unless this draft is saved. */
   archive(): void {
     this.#recent.clear()
+    this.texts.clear()
     this.hasArchive = true
     this.isChanged = true
   }

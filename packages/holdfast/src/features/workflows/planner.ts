@@ -391,7 +391,8 @@ class Planner {
     const { open } = this.replay
     for (const request of open) if (request.kind === 'wait') await this.#matchKeptEvent(request)
     const entries = open
-      .flatMap(({ name }) => journal.get(name) ?? [])
+      .map(({ name }) => journal.get(name))
+      .filter((each) => each !== undefined)
       .map((each) =>
         each.step.state === 'stopped' && hasEnded(each.undo) && each.delivery.state === 'pending'
           ? this.#failAsCanceled(each)

@@ -86,7 +86,7 @@ export async function receive(
     patch = encodePatch(data, value, what)
   }
   if (patch === known) return { value, record }
-  const all = Object.entries({ ...record, [key]: patch })
+  const all = [...new Map(Object.entries(record ?? {})).set(key, patch)]
   return { value, record: Object.fromEntries(all.slice(-VERSIONS_KEPT)) }
 }
 

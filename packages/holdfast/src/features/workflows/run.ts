@@ -530,13 +530,14 @@ export class WorkflowAttempt implements WorkAttempt {
     const isError = outcome.kind === 'error'
     if (outcome.kind === 'ok' || (isError && outcome.errorClass === 'failed'))
       this.#lastResult = isError ? 'failed' : 'advanced'
-    const times = { atMs: this.#now().earliestMs, durationMs: this.#nowMs - startedMs }
+    const atMs = this.#now().earliestMs
+    const durationMs = this.#nowMs - startedMs
     const origin = originOf(
       this.#options.serviceContext,
       isError ? outcome.error : undefined,
       traceId,
     )
-    return { ...action, ...times, outcome, origin, jitter: isError ? this.#jitter() : 0 }
+    return { ...action, atMs, durationMs, outcome, origin, jitter: isError ? this.#jitter() : 0 }
   }
 
   /** Runs an action in a transaction. Returns the next plan if it has committed. */

@@ -120,17 +120,18 @@ export function writeCheckpoint(journal: Journal, save?: SaveFields): string {
     ...header,
     ...toStoredPhase(phase),
   })
-  return `{"entries":[${recentEntries.map(writeEntry).join()}],${rest.slice(1)}`
+  const texts = recentEntries.map((entry) => {
+    let known = journal.texts.get(entry.name)
+    if (known?.entry !== entry)
+      journal.texts.set(entry.name, (known = { entry, text: writeEntry(entry) }))
+    return known.text
+  })
+  return `{"entries":[${texts.join()}],${rest.slice(1)}`
 }
-
-/** Most entries of a checkpoint are unchanged from one save to the next. */
-const texts = new WeakMap<Entry, string>()
 
 /** Returns an entry as JSON text. */
 export function writeEntry(entry: Entry): string {
-  const text = texts.get(entry) ?? JSON.stringify(toStoredEntry(entry))
-  texts.set(entry, text)
-  return text
+  return JSON.stringify(toStoredEntry(entry))
 }
 
 function readPhase({ pivot, failure, hasUndone }: StoredPhase): Phase {

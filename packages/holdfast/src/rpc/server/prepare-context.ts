@@ -34,22 +34,32 @@ export function createPrepareContext<Subject extends object>(
   { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const context: Omit<BasePrepareContext, 'workflows' | 'jobs'> = {
+  const context: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
     ...subject,
     principal: currentPrincipal(),
     call: bindCall(bind, refuseInsideRead(call)),
     use: useOf(serviceContext),
     log: createLogger(serviceContext),
     read: bind((work) => trackRead(() => runRead(serviceContext, deadline, work))),
-    get signal() {
-      return timed.signal
-    },
   }
+  Object.defineProperty(context, TIMED, { value: timed })
+  Object.defineProperty(context, 'signal', SIGNAL)
   const scope = { abort: timed, onIndirectRead }
   for (const hooks of serviceContext.hooks ?? [])
     Object.assign(context, hooks.openPrepareScope?.(serviceContext, scope))
   // The features have added the remaining members.
   return context as Subject & BasePrepareContext
+}
+
+const TIMED = Symbol('timed')
+
+/** All contexts share this getter. With one for each, V8 would keep every attempt until a full garbage collection. */
+const SIGNAL: PropertyDescriptor = {
+  get(this: { readonly [TIMED]: TimedSignal }) {
+    return this[TIMED].signal
+  },
+  enumerable: true,
+  configurable: true,
 }
 
 function bindCall(bind: BindToContext, call: Call): Call {
