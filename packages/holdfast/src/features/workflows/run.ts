@@ -397,10 +397,10 @@ export class WorkflowAttempt implements WorkAttempt {
       proposeAtMs: this.#proposeAtMs,
     })
     const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
-    const { due } = park(
-      { retryingMs, jitter: planned.next.kind === 'park' ? this.#jitter() : 0 },
-      '',
-    )
+    const due =
+      planned.next.kind === 'park'
+        ? park({ retryingMs, jitter: this.#jitter() }, '').due
+        : undefined
     const next =
       planned.next.kind === 'park'
         ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }

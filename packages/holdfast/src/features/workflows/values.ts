@@ -21,6 +21,7 @@ const { invalidValue, serializeBounded } = workflowValues
 
 /** Returns a value as JSON text, which is empty for `undefined`. @throws HF_WORKFLOW_INVALID */
 export function encodeResult(value: unknown, what: string): string {
+  if (value === undefined) return ''
   const data = capture(UNTYPED, value, 'stored')
   if (data.issues !== undefined)
     throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, data.cause)
