@@ -20,7 +20,7 @@ async function openBlocked(
     retry: ['1s'],
     run(label, user) {
       if (label !== 'doc.first') return void handled.push(`${label} ${user}`)
-      if (hasFailed) return
+      if (hasFailed) return undefined
       hasFailed = true
       throw new Error('The first attempt fails.')
     },
