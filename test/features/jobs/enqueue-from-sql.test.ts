@@ -70,10 +70,15 @@ for (const engine of engines)
       }
     })
 
+    await t.test('the worker adds a missing key', async () => {
+      const id = await enqueue(`'index', '"late"', 1`)
+      await rig.until(index, id)
+      assert.deepEqual(await read('key, failures', id), [{ key: 'late', failures: 0 }])
+    })
+
     await t.test('it rejects invalid arguments', async () => {
       for (const list of [
         `'unknown', '1', 1`,
-        `'index', '"no key"', 1`,
         `'encode', '1', null`,
         `'encode', '1', 1, priority => 101`,
         `'encode', '1', 1, unique_key => ''`,

@@ -8,7 +8,7 @@
  *   Q1. At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.
  *   Q2. Calls wait as long as others succeed. After `STALL_MS` without a success, the next failure rejects them all.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import type { World } from '../base/world/index.ts'
 
 const WAITING_MAX = 100_000
@@ -29,7 +29,7 @@ export class CallQueue {
     this.#clock = clock
   }
 
-  /** Runs `call` in its turn. @throws HF_OVERLOADED (Q1), HF_DB_UNREACHABLE (Q2) (effect none) */
+  /** Runs `call` in its turn. @throws HF_OVERLOADED (Q1), HF_DB_UNREACHABLE or HF_DB_LOCK_TIMEOUT (Q2) (effect none) */
   async run<T>(call: () => Promise<T>): Promise<T> {
     if (this.#freePlaces > 0) this.#freePlaces -= 1
     else await this.#wait()
@@ -67,7 +67,8 @@ export class CallQueue {
 
   #rejectAll(cause: unknown): void {
     const detail = `the call was not sent, because no earlier one has succeeded for ${STALL_MS} ms`
-    const error = new HoldfastError('HF_DB_UNREACHABLE', { detail, cause })
+    const code = isHoldfastError(cause, 'HF_DB_LOCK_TIMEOUT') ? cause.code : 'HF_DB_UNREACHABLE'
+    const error = new HoldfastError(code, { detail, cause })
     for (const waiter of [...this.#next.splice(0), ...this.#arrived.splice(0)]) waiter.reject(error)
   }
 }

@@ -2,9 +2,9 @@
  * Runs jobs, workflows and schedules inside an application that uses nothing else of Holdfast (ADR 0104).
  */
 import type { Pool, PoolConfig } from 'pg'
-import { assert, HoldfastError } from '../base/errors/index.ts'
+import { assert, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
 import { nodeClock } from '../base/world/index.ts'
-import { type Database, frameworkExecutor, type Statement } from '../db/index.ts'
+import { type Database, frameworkExecutor, LOCK_MS_DEFAULT, setLockTimeout } from '../db/index.ts'
 import { type RunningSystem, serviceContextOf } from '../host/index.ts'
 import {
   assertKnownOptions,
@@ -79,13 +79,8 @@ const OPTIONS = [
 
 const TRANSACTION = { timeoutMs: 30_000 }
 
-/** Gives an enqueue that waits for a unique key the limit that it would have in a transaction. */
-const LIMIT_LOCK_WAIT: Statement = {
-  text: `select set_config('lock_timeout', '5s', true)`,
-  params: [],
-  isPlannedOnce: true,
-  isSetting: true,
-}
+/** How long a call waits for a lock before it makes way for the other calls. */
+const FIRST_LOCK_WAIT_MS = 100
 
 /**
  * Runs jobs, workflows and schedules on the application's database until `drain` is called. It creates the
@@ -137,19 +132,34 @@ export async function startWorker(options: WorkerOptions): Promise<RunningWorker
   return { ...work, adminOrigin, inspect: () => running.inspect(), drain: () => running.drain() }
 }
 
-/** Returns a worker's `jobs` and `workflows`. They leave half of its connections to the work that it runs. */
+/** Returns a worker's `jobs` and `workflows`. They leave about half of its connections to the work that it runs. */
 function openWork(system: System, database: Database): StandaloneWork {
   const calls = new CallQueue(Math.ceil((database.share?.poolSize ?? 1) / 2), nodeClock)
+  // Calls that have met a lock continue on one more connection, so a forgotten transaction delays only those.
+  const lockedCalls = new CallQueue(1, nodeClock)
+  const run = <T>(call: (lockTimeoutMs: number) => Promise<T>): Promise<T> =>
+    calls
+      .run(() => call(FIRST_LOCK_WAIT_MS))
+      .catch((error: unknown) => {
+        if (!isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT')) throw error
+        return lockedCalls.run(() => call(LOCK_MS_DEFAULT))
+      })
   const query = async <Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> => {
-    const statements = [LIMIT_LOCK_WAIT, { text, params, isPlannedOnce: true }]
-    const [, rows] = await calls.run(() => database.queryAll(statements, TRANSACTION))
+    const statement = { text, params, isPlannedOnce: true }
+    const [, rows] = await run((ms) =>
+      database.queryAll([setLockTimeout(ms), statement], TRANSACTION),
+    )
     // The caller wrote the statement and specifies its row type.
     return rows as Rows<Row>
   }
   return standaloneWork(
     system,
     (_service, work) =>
-      calls.run(() => database.transaction(TRANSACTION, (tx) => work(frameworkExecutor(tx)))),
+      run((lockTimeoutMs) =>
+        database.transaction({ ...TRANSACTION, lockTimeoutMs }, (tx) =>
+          work(frameworkExecutor(tx)),
+        ),
+      ),
     (_service, work) => work({ '~schema': 'hf', query }),
   )
 }

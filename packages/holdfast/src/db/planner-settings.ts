@@ -15,7 +15,7 @@
  */
 import type { Rows } from '../model/index.ts'
 import type { Statement } from './connection.ts'
-import type { Database } from './database.ts'
+import type { Database, StatementOptions } from './database.ts'
 
 /**
  * Runs statements in one round trip, with index scans forced and synchronous commit off. Use it
@@ -69,10 +69,11 @@ export async function queryByIndex<Row>(
   return result as Rows<Row>
 }
 
-/** Like `queryByIndex`, for several statements in one transaction and one round trip. */
+/** Like `queryByIndex`, for several statements in one round trip. Without `options`, they are one transaction. */
 export async function queryAllByIndex(
   target: Pick<Database, 'queryAll'>,
   statements: readonly Statement[],
+  options: StatementOptions = { isAtomic: true },
 ): Promise<readonly Rows<unknown>[]> {
-  return (await target.queryAll([INDEX_SETTINGS, ...statements], { isAtomic: true })).slice(1)
+  return (await target.queryAll([INDEX_SETTINGS, ...statements], options)).slice(1)
 }

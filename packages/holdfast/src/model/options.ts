@@ -42,7 +42,8 @@ export function assertOneOf(
 /** @throws HF_DECLARATION_INVALID if `value` is not an integer from 1 to `max`. */
 export function assertCount(where: string, name: string, value: number, max: number): void {
   if (Number.isInteger(value) && value >= 1 && value <= max) return
-  throw invalidDeclaration(where, `${name} must be an integer from 1 to ${max}, but is ${value}`)
+  const given = typeof value === 'string' ? `the string ${JSON.stringify(value)}` : value
+  throw invalidDeclaration(where, `${name} must be an integer from 1 to ${max}, but is ${given}`)
 }
 
 /**

@@ -43,7 +43,10 @@ end $$;
 -- first call instead, and renews the request.
 create function hf.send_notification() returns trigger ${AS_OWNER} set enable_seqscan = off as $$
 begin
-  if tg_op = 'INSERT' then
+  -- On a table of another role, the columns could have types whose casts would run as the owner.
+  if tg_relid <> 'hf.notification'::regclass then
+    raise insufficient_privilege using message = 'this function serves only its own table';
+  elsif tg_op = 'INSERT' then
     -- The physical address needs no predicate lock, so serializable transactions do not conflict here.
     if not current_setting('transaction_read_only')::boolean then
       delete from hf.notification where ctid = new.ctid;

@@ -115,6 +115,8 @@ const SHUFFLE_DELAY = `(hashtext(account || "heldUntilMs") & 1023) * interval '1
 const LANE_DELAY_MS = `case
   -- The lane has advanced, and goes to the end of the line.
   when has_claimed or newer_version is not null then 0
+  -- The previous claim has skipped the same item. If the transaction that has locked it commits, that adds a turn.
+  when skipped_id::text = any(held_before) then ${RECHECK_MS}
   -- Its items are locked by another transaction.
   when ${isOwnedSql()} then ${LOCKED_MS}
   -- Its next item is in a bucket that this shard does not own.
@@ -128,7 +130,7 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
   -- Lock the turns of each given lane. A lane has several if items have arrived since it was served.
   -- "turns" is null if another claim has them all. Items are still claimed from such a lane.
   lane as materialized (
-    select given.*, turns, least("fromAt", first_at) as from_at
+    select given.*, turns, held_before, least("fromAt", first_at) as from_at
     from
       rows from (
         json_to_recordset($1::text::json) as (
@@ -138,9 +140,9 @@ const claimItemsSql = ({ table, claimedSql, isBlockedSql }: WorkTable): string =
         )
       ) with ordinality as given,
       lateral (
-        select array_agg(ctid) as turns, min(from_at) as first_at
+        select array_agg(ctid) as turns, min(from_at) as first_at, array_agg(held_by) as held_before
         from (
-          select ctid, from_at
+          select ctid, from_at, held_by
           from hf.${table}_key_turn
           where (name, account, key, tenant, rank) = (given.line, given.account, given.key, given.tenant, given.rank)
             and turn_at >= given."turnAt"

@@ -138,7 +138,7 @@ export async function recordOutcomes(
       isPlannedOnce: true,
     },
   ])
-  await queryAllByIndex({ queryAll: (all) => database.queryAll(all, LOCK_TIMEOUT) }, statements)
+  await queryAllByIndex(database, statements, LOCK_TIMEOUT)
 }
 
 /** Returns the statement that sets or removes the rate of a scope, in the application's transaction. */

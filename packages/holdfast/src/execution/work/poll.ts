@@ -224,8 +224,10 @@ const isLateLeaseSql = (kind: WorkTable): string => `waiting = 'running'
  * True for a timer or a lease that the next poll still has to reach. The expired lease of a newer
  * item falls behind `timersFromMs`, and so stops counting against the limits (`usage.ts`).
  */
-const IS_OVERDUE = `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}
-  and ${MAY_WAKE}`
+const isOverdueSql = (
+  kind: WorkTable,
+): string => `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}
+  and (${MAY_WAKE} or ${isRenewedSql(kind, 'now()')})`
 
 const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
 
@@ -274,7 +276,7 @@ const pollSql = (kind: WorkTable, { table } = kind): string => `
     not $5 and exists (select from ${timersSql(table, QUEUES, isLateLeaseSql(kind))}) as "hasLateLeases",
     (
       select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
-      from ${timersSql(table, QUEUES, IS_OVERDUE)}
+      from ${timersSql(table, QUEUES, isOverdueSql(kind))}
     ) as "timersFromMs",
     (
       select (extract(epoch from min(wake_at) - now()) * 1000)::float8

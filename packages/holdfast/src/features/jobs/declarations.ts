@@ -21,8 +21,8 @@ const DECLARE = `
   -- Processes that start together lock the rows in the same order.
   order by name
   on conflict (name) do update
-  set (retention_ms, on_duplicate, has_key, has_principal, is_sharded) = (
-    excluded.retention_ms, excluded.on_duplicate, excluded.has_key, excluded.has_principal, excluded.is_sharded
+  set (retention_ms, on_duplicate, has_principal, is_sharded) = (
+    excluded.retention_ms, excluded.on_duplicate, excluded.has_principal, excluded.is_sharded
   ) ${sqlTag('job-poll')}`
 
 /** Returns the statement that stores the jobs. Workflows and schedules cannot be enqueued, and are left out. */
@@ -33,7 +33,6 @@ export function declareStatement(jobs: readonly Job[], mode: 'replace' | 'add-mi
       name: job.name,
       retention_ms: job.retentionMs,
       on_duplicate: job.onDuplicate,
-      has_key: job.key !== undefined,
       has_principal: job.principal !== undefined,
       is_sharded: job.shardBy !== undefined,
     }))

@@ -87,13 +87,23 @@ begin
       and started_at is not null;
 
     if not found then
+      if holder.is_new and on_duplicate <> 'ignore'
+        and current_setting('transaction_isolation') <> 'read committed' then
+        -- This snapshot may hide a started job. A conflict with that job raises a serialization failure.
+        insert into hf.job (name, tenant, id, status, unique_key, started_at)
+        values (job_name, job_tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
+        on conflict do nothing;
+        delete from hf.job
+        where ${HAS_KEY}
+          and id::text = md5(holder.id)::uuid::text;
+      end if;
       continue when holder.is_new;
-      -- Seal the joined job if a claim has had to skip it (E6).
+      -- Seal the joined job if a claim has just had to skip it (E6).
       update hf.job
       set started_at = enqueued_at - interval '1 microsecond'
       where ${HAS_KEY}
         and status || '' = 'ready' -- The expression rules out the index of all ready jobs.
-        and exists (select from hf.job_key_turn where held_by = holder.id);
+        and exists (select from hf.job_key_turn where held_by = holder.id and turn_at > moment - interval '1 second');
 
     elsif on_duplicate = 'replace' then
       -- Lock the earlier job (E5). This weak lock does not delay the renewal of a lease.
@@ -131,7 +141,6 @@ create table hf.job_declaration (
   name          text collate "C" primary key,
   retention_ms  float8 not null,
   on_duplicate  text not null,
-  has_key       boolean not null,
   has_principal boolean not null,
   is_sharded    boolean not null
 );
@@ -166,7 +175,6 @@ begin
     when (priority between -100 and 100) is not true then 'priority must be from -100 to 100'
     when delay > interval '1000 years' then 'delay must be at most 1000 years'
     when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
-    when declared.has_key and key is null then 'it declares a key, so pass key with the value for this input'
     when length(key) not between 1 and 255 or length(unique_key) not between 1 and 255
       then 'key and unique_key must have 1 to 255 characters'
     when principal is null then null

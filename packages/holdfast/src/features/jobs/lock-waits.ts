@@ -13,7 +13,7 @@ import {
   type Database,
   type FinalStatement,
   LOCK_MS_DEFAULT,
-  type Statement,
+  setLockTimeout,
 } from '../../db/index.ts'
 
 /** The short wait outlasts the worker's own statements, and the long one an ordinary request's transaction. */
@@ -21,11 +21,6 @@ const WAIT_MS = { short: 100, long: 1_000 }
 
 /** The pools in which a write is making a long wait. */
 const waitingPools = new WeakSet<object>()
-
-function setLockTimeout(ms: number): Statement {
-  const text = `select set_config('lock_timeout', $1, true)`
-  return { text, params: [String(ms)], isPlannedOnce: true, isSetting: true }
-}
 
 /** Returns a database whose statements make the short wait. One of them at a time then also makes the long one. */
 export function withShortLockWaits(database: Database): Pick<Database, 'queryAll'> {
