@@ -70,6 +70,7 @@ testOnEachEngine(
       'hf.lease',
       'hf.migration',
       'hf.migration_progress',
+      'hf.notification',
       'hf.outbox',
       'hf.override',
       'hf.quota',
