@@ -11,7 +11,7 @@ import type { Migration } from './migrations/migration.ts'
 import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
-import { CONCURRENT_FIRST_TOKEN, LEASE_TABLES } from './tables/leases.ts'
+import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { PRODUCER_TABLES } from './tables/producers.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
@@ -61,5 +61,4 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   },
   { number: 4, name: 'subscription_lines', sql: keyLineIndexSql('waiting_event') },
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
-  { number: 6, name: 'first_token', sql: CONCURRENT_FIRST_TOKEN },
 ]

@@ -67,6 +67,12 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   EAI_AGAIN: ['HF_DB_UNREACHABLE', 'the host name temporarily cannot be resolved'],
 }
 
+/** The upsert in `hf.accept_token` handles a concurrent insert in only one of its table's two unique indexes. */
+const SAME_FIRST_TOKEN = [
+  'HF_DB_CONFLICT',
+  "a concurrent transaction stored the leader's first token",
+] as const
+
 /** Matches the codes after which a connection is unusable. */
 const CONNECTION_LOST_CODES =
   /^(08...|57P0[1-5]|25P0[34]|ECONN.*|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|E.*UNREACH|ENETDOWN|ENOENT)$/
@@ -75,7 +81,8 @@ const CONNECTION_LOST_CODES =
 export function databaseError(error: unknown, sanitizedSql = ''): HoldfastError {
   if (isHoldfastError(error)) return error
   const driver = parseDriverError(error)
-  const [code, description] = classifyDriverError(driver)
+  const [code, description] =
+    driver.constraint === 'accepted_token_fence' ? SAME_FIRST_TOKEN : classifyDriverError(driver)
   const sqlState = driver.code === '' ? '' : ` (${driver.code})`
   // Responses hide the detail only for these codes.
   const place = sanitizedSql !== '' && code.startsWith('HF_DB_') ? `, in '${sanitizedSql}'` : ''

@@ -14,7 +14,7 @@ test('concurrent transactions accept the same first token', async () => {
     `create function slow(name text) returns text immutable language sql as 'select name from pg_sleep(0.3)';
      create index on hf.accepted_token (slow(name));
      alter table hf.accepted_token drop constraint accepted_token_fence;
-     create unique index on hf.accepted_token (name, token);
+     create unique index accepted_token_fence on hf.accepted_token (name, token);
      alter table hf.accepted_token drop constraint accepted_token_pkey, add primary key (name)`,
   )
   const accept = () => database.query(`select hf.accept_token('pricing', 1)`)

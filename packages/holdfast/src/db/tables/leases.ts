@@ -54,23 +54,3 @@ begin
   end if;
 end $$;
 `
-
-/** The migration that lets several transactions bring the first token of a leader at once. */
-export const CONCURRENT_FIRST_TOKEN: string = `
-create or replace function hf.accept_token(leader_name text, leader_token bigint) returns void
-language plpgsql as $$
-begin
-  -- Transactions with the current token share the row. Only a new token waits for them.
-  perform 1 from hf.accepted_token where name = leader_name and token = leader_token for key share;
-  if found then return; end if;
-  -- The upsert below handles a conflict in only one of the two unique indexes, so it must find an existing row.
-  insert into hf.accepted_token (name, token) values (leader_name, leader_token) on conflict do nothing;
-  if found then return; end if;
-  insert into hf.accepted_token as old (name, token) values (leader_name, leader_token)
-    on conflict (name) do update set token = excluded.token where old.token <= excluded.token;
-  if not found then
-    raise exception 'HF_LEASE_LOST: token % of % has been superseded', leader_token, leader_name
-      using errcode = '${STALE_TOKEN_SQLSTATE}';
-  end if;
-end $$;
-`
