@@ -76,7 +76,7 @@ export const targets: readonly Target[] = [
     reference: { subject: `${kind}, 1` },
     bound: { atLeast: 8 },
   })),
-  ...['load balancer', 'Kafka', 'NATS', 'Redis'].map((transport) => ({
+  ...['load balancer', 'Kafka', 'Redis'].map((transport) => ({
     description: `Events per second of eight consumer instances relative to one (${transport})`,
     benchmark: 'consumers',
     metric: 'rate',

@@ -109,7 +109,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [
       runtime('rpc/client/a.ts', "import { edge } from '../../model/edge.ts'"),
       runtime('index.ts', "export { edge } from './model/edge.ts'"),
-      runtime('cli/a.ts', "import { x } from '../adapters/nats/nats.ts'"),
+      runtime('cli/a.ts', "import { x } from '../adapters/redis/redis.ts'"),
       dev('cli/a.ts', "import type { X } from '../sim/run.ts'"),
       [
         runtime('features/workflows/index.ts'),
@@ -120,7 +120,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       runtime('rpc/client/a.ts', "import { x } from '../protocol/headers.ts'"),
       runtime('rpc/client/a.ts', "import { edge } from '../../model/index.ts'"),
       runtime('db/a.ts', "import { x } from '../base/errors/index.ts'"),
-      runtime('node.ts', "export { x } from './adapters/nats/nats.ts'"),
+      runtime('node.ts', "export { x } from './adapters/redis/redis.ts'"),
     ],
   },
   'an index.ts contains only named re-exports': {

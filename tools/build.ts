@@ -18,7 +18,6 @@ const RUNTIME: PackageModules = {
     'cli/main',
     'adapters/kafka/history',
     'adapters/kafka/topic-admin',
-    'adapters/nats/inspect',
     'adapters/node-version-check',
     'adapters/pglite/worker',
   ],

@@ -1,6 +1,5 @@
 /** `consumers`: how the rate of an edge with a slow handler grows with the consumer's instances, on each transport. */
 import { KafkaCluster } from '../../test/support/kafka-server.ts'
-import { NatsCluster } from '../../test/support/nats-server.ts'
 import { RedisServer } from '../../test/support/redis-server.ts'
 import type { Benchmark, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
@@ -11,8 +10,6 @@ const SERVERS: Readonly<Record<string, (resources: AsyncDisposableStack) => Prom
   'load balancer': async () => '',
   Kafka: async (resources) =>
     resources.adopt(await KafkaCluster.start(), (each) => each.stop()).url,
-  NATS: async (resources) =>
-    resources.adopt(await NatsCluster.start(1), (each) => each.stop()).urls.join(),
   Redis: async (resources) => resources.adopt(await RedisServer.start(), (each) => each.stop()).url,
 }
 

@@ -4,7 +4,6 @@
  */
 import { randomUUID } from 'node:crypto'
 import { kafka } from 'holdfast/kafka'
-import { nats } from 'holdfast/nats'
 import { redis } from 'holdfast/redis'
 import { z } from 'zod'
 import {
@@ -29,7 +28,6 @@ const [, , instances = '', source = '', target = '', url = ''] = process.argv
 
 const brokers = {
   kafka: () => kafka({ url, replicas: 1 }),
-  nats: () => nats({ servers: url }),
   redis: () => redis({ url }),
 }
 

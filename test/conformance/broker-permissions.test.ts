@@ -1,21 +1,15 @@
 /**
- * Runs a system on real NATS and Redis servers under the generated permissions, and then attacks
+ * Runs a system on a real Redis server under the generated permissions, and then attacks
  * it with the credentials of `orders` and `ledger`.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { jetstream, jetstreamManager } from '@nats-io/jetstream'
-import { connect, type NatsConnection } from '@nats-io/transport-node'
-import { generateNatsPermissions, generateRedisPermissions } from 'holdfast/internal'
+import { generateRedisPermissions } from 'holdfast/internal'
 import { serve, type TelemetryEvent } from 'holdfast/node'
 import { RedisConnection } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { accessSystem, cloudEvent } from '../support/access-system.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { NatsCluster } from '../support/nats-server.ts'
 import { RedisServer } from '../support/redis-server.ts'
 
 const USERS = ['orders', 'payments', 'ledger', 'billing']
@@ -29,14 +23,17 @@ interface Shop extends AsyncDisposable {
   placeOrder(): Promise<void>
 }
 
-async function startShop(variable: string, url: string): Promise<Shop> {
+async function startShop(url: string): Promise<Shop> {
   const telemetry: TelemetryEvent[] = []
-  const credentials = USERS.map((user) => [`${variable}_${user.toUpperCase()}`, urlOf(url, user)])
+  const credentials = USERS.map((user) => [
+    `HOLDFAST_REDIS_URL_${user.toUpperCase()}`,
+    urlOf(url, user),
+  ])
   const running = await serve(accessSystem(), {
     environment: {
       PORT: '0',
       DATABASE_URL: await freshPostgresUrl(),
-      [variable]: url,
+      HOLDFAST_REDIS_URL: url,
       ...Object.fromEntries(credentials),
     },
     onTelemetry: (event) => telemetry.push(event),
@@ -71,48 +68,6 @@ async function assertForgeryIsDiscarded({ telemetry }: Shop): Promise<void> {
   assert.ok(!telemetry.some((each) => 'id' in each && each.id === 'forged'))
 }
 
-async function startNats(): Promise<NatsCluster> {
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-nats-config-'))
-  const passwords = USERS.map((user) => `NATS_PASSWORD_${user.toUpperCase()}: "secret-${user}"`)
-  // NATS looks for a variable in the enclosing blocks before it reads the environment.
-  const config = generateNatsPermissions(accessSystem()).replace('{', `{\n${passwords.join('\n')}`)
-  writeFileSync(join(folder, 'nats.conf'), config)
-  return NatsCluster.start(1, ['-js', '-c', join(folder, 'nats.conf')]).finally(() =>
-    rmSync(folder, { recursive: true }),
-  )
-}
-
-async function attackNats(url: string, shop: Shop): Promise<void> {
-  const login = (user: string): Promise<NatsConnection> =>
-    connect({
-      servers: url,
-      user,
-      pass: `secret-${user}`,
-      inboxPrefix: `_INBOX.holdfast-shop.${user}`,
-    })
-  const [orders, ledger] = await Promise.all([login('orders'), login('ledger')])
-  const [own, other] = ['holdfast-shop-orders-ledger', 'holdfast-shop-payments-ledger']
-  const denied = /permissions violation/i
-  try {
-    const manager = await jetstreamManager(orders)
-    await assert.rejects(orders.request(`${other}.0`, FORGED), denied)
-    await assert.rejects(ledger.request(`${other}.0`, FORGED), denied)
-    await assert.rejects(manager.streams.getMessage(other, { seq: 1 }), denied)
-    await assert.rejects(manager.streams.delete(own), denied)
-    await assert.rejects(
-      manager.consumers.add(own, { name: 'push', deliver_subject: `${other}.0` }),
-      denied,
-    )
-    await assert.rejects(async () => {
-      for await (const message of orders.subscribe('_INBOX.>')) assert.fail(message.subject)
-    }, denied)
-    await jetstream(orders).publish(`${own}.0`, FORGED)
-    await assertForgeryIsDiscarded(shop)
-  } finally {
-    await Promise.all([orders.close(), ledger.close()])
-  }
-}
-
 async function attackRedis(url: string, shop: Shop): Promise<void> {
   const login = (user: string): RedisConnection => new RedisConnection(new URL(urlOf(url, user)))
   const [orders, ledger] = [login('orders'), login('ledger')]
@@ -139,18 +94,6 @@ async function attackRedis(url: string, shop: Shop): Promise<void> {
   }
 }
 
-test('NATS delivers events and refuses forged ones', async (context) => {
-  const cluster = await startNats()
-  context.after(() => cluster.stop())
-  const [url = ''] = cluster.urls
-  await using shop = await startShop('HOLDFAST_NATS_URL', url)
-
-  await shop.placeOrder()
-
-  assert.doesNotMatch(cluster.server('n0').output, /Violation/)
-  await attackNats(url, shop)
-})
-
 test('Redis delivers events and refuses forged ones', async (context) => {
   const server = await RedisServer.start()
   context.after(() => server.stop())
@@ -158,7 +101,7 @@ test('Redis delivers events and refuses forged ones', async (context) => {
     await server.command('ACL', 'SETUSER', user, 'on', `>secret-${user}`, '+@all', '~*')
   for (const line of generateRedisPermissions(accessSystem()).split('\n'))
     await server.command(...line.split(' '))
-  await using shop = await startShop('HOLDFAST_REDIS_URL', server.url)
+  await using shop = await startShop(server.url)
 
   await shop.placeOrder()
 

@@ -127,7 +127,7 @@ test('the error for an unreachable server includes its address but not its passw
   assert.equal(failure.code, 'HF_BROKER_UNAVAILABLE')
   assert.match(failure.message, /127\.0\.0\.1/)
   assert.doesNotMatch(JSON.stringify([failure.message, failure.detail, failure.fix]), /hunter2/)
-  assert.throws(() => redis({ url: 'nats://me:hunter2@n0' }), { message: /^(?!.*hunter2)/ })
+  assert.throws(() => redis({ url: 'http://me:hunter2@n0' }), { message: /^(?!.*hunter2)/ })
 })
 
 function bodyOf(taken: ReceivedMessage | undefined): string {

@@ -6,12 +6,7 @@ import { rowsOf, sectionsOf } from './docs/page.ts'
 import { VERSIONS } from '../package/environments/versions.ts'
 import { LIBRARIES } from '../package/libraries/versions.ts'
 
-const BROKER_CLIENTS = [
-  '@nats-io/jetstream',
-  '@nats-io/transport-node',
-  '@platformatic/kafka',
-  '@redis/client',
-] as const
+const BROKER_CLIENTS = ['@platformatic/kafka', '@redis/client'] as const
 
 test('the support page lists exactly the versions of libraries that are tested', () => {
   const section = sectionsOf(readFileSync('docs/reference/support.md', 'utf8')).get('Libraries')

@@ -24,13 +24,11 @@ export function installServers(servers: readonly Server[]): void {
       installKafka()
       continue
     }
-    // NATS is not on conda-forge, but its Debian package works without being installed.
-    const isInCondaForge = !['nats-server', 'chromium', 'prometheus'].includes(server)
+    const isInCondaForge = !['chromium', 'prometheus'].includes(server)
     const isInstalled =
       // Installing these packages would start a system service.
       ((server === 'nginx' || server === 'prometheus') && unpackDebianPackage(server)) ||
       (!CONDA_FORGE_ONLY.has(server) && installWithApt(server)) ||
-      (server === 'nats-server' && unpackDebianPackage(server)) ||
       (isInCondaForge && installFromCondaForge(server))
     if (!isInstalled || findServer(server) === undefined) {
       const alternative = isInCondaForge ? ', or micromamba on PATH' : ''
@@ -58,8 +56,6 @@ export function installTool(tool: keyof typeof TOOLS): string {
 const TOOLS = {
   // Debian 12's does not support prepared statements.
   'pgbouncer-trixie': fromDebian13('pgbouncer', 'libcares2', 'libevent-2.1-7t64', 'libssl3t64'),
-  // The replicas of Debian 12's lose acknowledged messages.
-  'nats-server-trixie': fromDebian13('nats-server'),
   hurl: {
     needs: 'Cargo, libclang, and the development packages of OpenSSL and libxml2',
     // A debug build takes a fraction of the time, and is fast enough.
@@ -169,7 +165,6 @@ function run([program = '', ...args]: readonly string[], cwd?: string): boolean 
 if (import.meta.main) {
   const servers = [
     ...postgresServers(),
-    'nats-server',
     'redis-server',
     'kafka',
     'pgbouncer',

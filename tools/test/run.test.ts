@@ -239,7 +239,6 @@ test('a file is assigned to the suites by its folder and its imports', () => {
     'integration postgresql pgbouncer',
   ])
   assert.deepEqual(kindsOf('test/failures/read-only-database.test.ts'), ['integration postgresql'])
-  assert.deepEqual(runsOf('test/chaos/nats.test.ts'), ['integration postgresql nats-server'])
   assert.deepEqual(runsOf('test/chaos/kill-pglite.test.ts'), ['integration'])
   assert.deepEqual(runsOf('test/chaos/disk-full.test.ts'), ['integration'])
   assert.deepEqual(runsOf('examples/bank/bank.test.ts'), ['sim'])

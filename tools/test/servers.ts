@@ -13,7 +13,6 @@ export const POSTGRES_VERSIONS = ['18', '14'] as const
 /** A server or a test tool, by the name of its package. */
 export type Server =
   | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
-  | 'nats-server'
   | 'redis-server'
   | 'kafka'
   | 'pgbouncer'
@@ -29,7 +28,6 @@ export type Server =
   | 'buildah'
   | 'actionlint'
   | 'pgbouncer-trixie'
-  | 'nats-server-trixie'
   | 'hurl'
   | 'schemathesis'
   | 'patroni-4.1.5'

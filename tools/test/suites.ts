@@ -43,7 +43,6 @@ const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] =
   ['postgres-server.ts', /./, 'postgres'],
   ['managed-postgres.ts', /./, 'postgres'],
   ['pgbouncer.ts', /./, 'pgbouncer'],
-  ['nats-server.ts', /./, 'nats-server'],
   ['redis-server.ts', /./, 'redis-server'],
   ['kafka-server.ts', /./, 'kafka'],
   ['etcd-server.ts', /./, 'etcd-server'],
@@ -123,7 +122,6 @@ function allJobsFor(file: string, suite: Suite): readonly SuiteJob[] {
   const isChaos = file.startsWith('test/chaos/') || file === CLUSTER_TEST
   const others = (
     [
-      'nats-server',
       'redis-server',
       'kafka',
       'etcd-server',

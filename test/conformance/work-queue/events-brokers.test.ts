@@ -1,39 +1,31 @@
 /**
- * Tests the rules of the work queue for events on NATS, Redis and Kafka.
+ * Tests the rules of the work queue for events on Redis and Kafka.
  */
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { KafkaQueues } from '../../../packages/holdfast/src/adapters/kafka/queues.ts'
-import { NatsQueues } from '../../../packages/holdfast/src/adapters/nats/queues.ts'
 import { RedisQueues } from '../../../packages/holdfast/src/adapters/redis/queues.ts'
 import { parseKafkaUrl } from '../../../packages/holdfast/src/host/index.ts'
 import { postgres } from '../../support/databases.ts'
 import { KafkaCluster } from '../../support/kafka-server.ts'
 import { byLevel } from '../../support/level.ts'
-import { NatsCluster } from '../../support/nats-server.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { defineEventRules } from './event-rules.ts'
 import { pulled, read } from './event-transports.ts'
 
 const BOUNDS = { messagesMax: 10_000, bytesMax: 16_777_216 }
 
-let nats: NatsCluster
 let redis: RedisServer
 let kafka: KafkaCluster
 
 before(async () => {
-  nats = await NatsCluster.start(1)
   redis = await RedisServer.start()
   kafka = await KafkaCluster.start()
 })
 
-after(() => Promise.all([nats.stop(), redis.stop(), kafka.stop()]))
+after(() => Promise.all([redis.stop(), kafka.stop()]))
 
 const transports = [
-  pulled('NATS', ({ world, service }, prefix) => {
-    const address = { servers: nats.urls, service: service.name, connection: {} }
-    return new NatsQueues(world, { ...BOUNDS, prefix, replicas: 1 }, address)
-  }),
   pulled(
     'Redis',
     ({ world }, prefix) => new RedisQueues(world, new URL(redis.url), { ...BOUNDS, prefix }),

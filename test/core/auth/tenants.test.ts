@@ -2,15 +2,16 @@
  * Tests principals and tenants in workflows, cancelable events, schedules, leaders and brokers.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { connect } from '@nats-io/transport-node'
 import {
   decodePrincipal,
   qualifyId,
   unqualifyId,
 } from '../../../packages/holdfast/src/execution/auth/index.ts'
 import { eventually } from '../../features/workflows/rig.ts'
-import { NatsCluster } from '../../support/nats-server.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { order, startTenants } from './tenants-system.ts'
 import { holdfast } from '../../support/holdfast.ts'
@@ -156,13 +157,23 @@ test('schedules and leaders see no rows, and reach each tenant by calling with a
   await shop.until('sweep [a] as job@a', 'sweep [b] as job@b')
 })
 
-async function assertPrincipalTravels(settings: Readonly<Record<string, string>>): Promise<void> {
-  await using shop = await startTenants({ settings })
+test('over a broker, the principal reaches only the subscribers that declare one', async (t) => {
+  const server = await RedisServer.start()
+  t.after(() => server.stop())
+  const monitor = connect(Number(new URL(server.url).port), '127.0.0.1')
+  monitor.write('MONITOR\r\n')
+  await once(monitor, 'readable')
+  const commands = text(monitor)
+  await using shop = await startTenants({ settings: { HOLDFAST_REDIS_URL: server.url } })
+
   await start(shop, 'ada@acme')
   await shop.decide('ben@acme', { id: 'o1', isApproved: true })
+
   await shop.until('stock got o1 as ada@acme', 'mail got o1 as anonymous')
   await untilStatus(shop, 'acme', 'completed')
-}
+  monitor.write('QUIT\r\n')
+  assertWithheld((await commands).replaceAll('\\"', '"').split('\r\n'))
+})
 
 /** Checks that the broker never saw a principal for `mail`, which declares none. */
 function assertWithheld(messages: readonly string[]): void {
@@ -174,28 +185,3 @@ function assertWithheld(messages: readonly string[]): void {
   assert.deepEqual(principalsOf('sales>stock'), [{ id: 'ada', tenant: 'acme' }])
   assert.deepEqual(principalsOf('sales>mail'), [undefined])
 }
-
-test('over NATS, the principal reaches only the subscribers that declare one', async (t) => {
-  const cluster = await NatsCluster.start(1, ['-js'])
-  t.after(() => cluster.stop())
-  const [url = ''] = cluster.urls
-  const observer = await connect({ servers: url })
-  const messages: string[] = []
-  try {
-    observer.subscribe('>', { callback: (_error, message) => void messages.push(message.string()) })
-    await observer.flush()
-    await assertPrincipalTravels({ HOLDFAST_NATS_URL: url })
-    await observer.flush()
-  } finally {
-    await observer.close()
-  }
-
-  assertWithheld(messages)
-})
-
-test('over Redis, the principal reaches its subscribers', async (t) => {
-  const server = await RedisServer.start()
-  t.after(() => server.stop())
-
-  await assertPrincipalTravels({ HOLDFAST_REDIS_URL: server.url })
-})

@@ -87,14 +87,14 @@ test('the network policies of the market allow its edges and its infrastructure,
 })
 
 test('with a broker, event edges lead to the broker instead of the subscriber', () => {
-  const settings = { broker: { kind: 'nats', namespace: 'nats' }, jwks: { namespace: 'login' } }
+  const settings = { broker: { kind: 'redis', namespace: 'redis' }, jwks: { namespace: 'login' } }
   const all = manifestsOf(market, settings)
   const { orders, cart, profiles } = describePolicies(all)
-  const edges = ['inventory:4001', 'payments:4001', 'nats:4222']
+  const edges = ['inventory:4001', 'payments:4001', 'redis:6379']
   assert.deepEqual(orders?.out, [DNS, 'any:5432', ...edges, 'login:443'])
-  assert.deepEqual(cart, { in: ['any:4000'], out: [DNS, 'any:5432', 'nats:4222', 'login:443'] })
+  assert.deepEqual(cart, { in: ['any:4000'], out: [DNS, 'any:5432', 'redis:6379', 'login:443'] })
   assert.deepEqual(profiles?.out, [DNS, 'any:5432', 'login:443'])
-  assert.equal(variablesOf(all, 'cart')['HOLDFAST_NATS_URL'], 'from cart-secrets')
+  assert.equal(variablesOf(all, 'cart')['HOLDFAST_REDIS_URL'], 'from cart-secrets')
 })
 
 test("a provider's rule has the ports of its API and of its token endpoint", () => {
@@ -216,7 +216,7 @@ test('invalid settings are reported by name, without their values', () => {
     [{ environment: { HOLDFAST_OAUTH_CLIENT_SECRET_A: 'hunter2' } }, /looks like a secret/],
     [{ environment: { MAIL: 'smtp://a:hunter2@b' } }, /MAIL looks like a secret/],
     [{ environment: { HOLDFAST_ALLOW_PLAINTEXT: 'true' } }, /remove HOLDFAST_ALLOW_PLAINTEXT/],
-    [{ secrets: ['HOLDFAST_NATS_URL_ORDERS'] }, /remove HOLDFAST_NATS_URL_ORDERS/],
+    [{ secrets: ['HOLDFAST_REDIS_URL_ORDERS'] }, /remove HOLDFAST_REDIS_URL_ORDERS/],
     [{ environment: { HOLDFAST_SHUTDOWN_DELAY_MS: '5s' } }, /must be an integer/],
   ] as const) {
     assert.throws(

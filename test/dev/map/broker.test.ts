@@ -3,23 +3,23 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { natsGuarantees } from '../../../packages/holdfast/src/adapters/index.ts'
+import { kafkaGuarantees } from '../../../packages/holdfast/src/adapters/index.ts'
 import { toJson, buildMap, renderSvg, renderText } from '../../../packages/dev/src/map/index.ts'
 import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/index.ts'
 import { eventSystem } from '../../support/event-world.ts'
 
-const NATS = natsGuarantees(3)
+const KAFKA = kafkaGuarantees(3)
 
 function renderMap(options: SubscriptionOptions): string {
   const { system } = eventSystem(undefined, options)
-  const map = buildMap(system, { broker: NATS })
+  const map = buildMap(system, { broker: KAFKA })
   return [...renderText(map), renderSvg(map)].join('\n')
 }
 
 test('a map without a broker does not mention one', () => {
   const { system } = eventSystem()
 
-  assert.doesNotMatch(renderText(buildMap(system)).join('\n'), /NATS|LOST/)
+  assert.doesNotMatch(renderText(buildMap(system)).join('\n'), /Kafka|LOST/)
 })
 
 test('with a broker, the map shows when events can be lost', () => {
@@ -27,9 +27,9 @@ test('with a broker, the map shows when events can be lost', () => {
 
   assert.match(
     text,
-    /~~placed~~> +inventory +.*acknowledged by NATS JetStream R3; LOST if 2 of its 3 servers lose power/,
+    /~~placed~~> +inventory +.*acknowledged by Kafka R3; LOST if 2 replicas lose power/,
   )
-  assert.match(text, /NATS JetStream R3 · broker ack/)
+  assert.match(text, /Kafka R3 · broker ack/)
 })
 
 test("`transport: 'http'` on one event applies to its whole edge and to no other edge", () => {
@@ -43,9 +43,9 @@ test("`transport: 'http'` on one event applies to its whole edge and to no other
 
 test("the JSON output includes the broker's guarantees", () => {
   const { system } = eventSystem(undefined, { transport: 'http' })
-  const json = Object(toJson(buildMap(system, { broker: NATS })))
+  const json = Object(toJson(buildMap(system, { broker: KAFKA })))
 
-  assert.deepEqual(json.broker, NATS)
+  assert.deepEqual(json.broker, KAFKA)
   assert.deepEqual(
     json.events.map((each: { name: string; ack: string }) => [each.name, each.ack]),
     [

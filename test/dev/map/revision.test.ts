@@ -99,7 +99,7 @@ test('assumptions do not count as differences', async () => {
   const { out } = await run(
     ['map', '--diff', 'HEAD', '--rate', '9000'],
     {},
-    { HOLDFAST_NATS_URL: 'nats://n0' },
+    { HOLDFAST_REDIS_URL: 'redis://r0' },
   )
 
   assert.match(out, /No changes\./)

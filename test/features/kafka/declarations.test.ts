@@ -68,7 +68,7 @@ test('a URL selects TLS and SCRAM, and an invalid one is rejected without its pa
       url,
     )
   assert.throws(
-    () => readConfig({ HOLDFAST_KAFKA_URL: 'kafka://a', HOLDFAST_NATS_URL: 'nats://a' }, shop),
+    () => readConfig({ HOLDFAST_KAFKA_URL: 'kafka://a', HOLDFAST_REDIS_URL: 'redis://a' }, shop),
     /only one broker/,
   )
 })

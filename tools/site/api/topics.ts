@@ -86,7 +86,7 @@ export const TOPICS: readonly Topic[] = [
     'brokers',
     'Brokers and the outbox',
     'build/event-edge',
-    /holdfast\/src\/(events|execution\/outbox|adapters\/(kafka|nats|redis))\//,
+    /holdfast\/src\/(events|execution\/outbox|adapters\/(kafka|redis))\//,
   ),
   topic('console', 'The console', 'operate/console', /holdfast\/src\/console\//),
   topic('telemetry', 'Telemetry', 'operate/observability', /holdfast\/src\/.*(telemetry|metrics)/),

@@ -429,19 +429,14 @@ function addExportCommands(cli: Command): void {
       .argument(...FOLDER_ARGUMENT)
       .action(async (folder) => (await import('./export.ts')).exportMonitoring(kind, folder))
   }
-  for (const [broker, format] of [
-    ['nats', 'a NATS authorization block'],
-    ['redis', 'Redis ACL commands'],
-  ] as const) {
-    cli
-      .command(`${broker}-permissions`)
-      .description(`export the permissions of each service as ${format}`)
-      .argument(...FOLDER_ARGUMENT)
-      .option('--prefix <prefix>', "the broker's prefix option (default: holdfast-<system>)")
-      .action(async (folder, options) =>
-        (await import('./export.ts')).exportPermissions(broker, folder, options),
-      )
-  }
+  cli
+    .command('redis-permissions')
+    .description('export the permissions of each service as Redis ACL commands')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--prefix <prefix>', "the broker's prefix option (default: holdfast-<system>)")
+    .action(async (folder, options) =>
+      (await import('./export.ts')).exportRedisPermissions(folder, options),
+    )
 }
 
 function addImportCommands(cli: Command): void {

@@ -10,13 +10,7 @@ import {
 } from '../codegen/index.ts'
 import { generateHttpRoutes, generateNginxRoutes, type HttpRouteOptions } from '../deploy/index.ts'
 import { generateAlertRules, generateDashboard } from '../slo/index.ts'
-import {
-  generateNatsPermissions,
-  generateRedisPermissions,
-  HoldfastError,
-  loadSystem,
-  print,
-} from 'holdfast/internal'
+import { generateRedisPermissions, HoldfastError, loadSystem, print } from 'holdfast/internal'
 import { readSettings } from './export-deployment.ts'
 
 /** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
@@ -63,12 +57,11 @@ export async function exportMonitoring(
 }
 
 /**
- * Prints the broker permissions that let each service use only its own event edges.
+ * Prints the Redis permissions that let each service use only its own event edges.
  *
  * @throws HF_USAGE (effect none) if the prefix could act as a wildcard or a separator.
  */
-export async function exportPermissions(
-  broker: 'nats' | 'redis',
+export async function exportRedisPermissions(
   folder: string,
   { prefix }: { readonly prefix?: string },
 ): Promise<void> {
@@ -77,8 +70,7 @@ export async function exportPermissions(
       detail: "--prefix may contain only letters, digits, '_', '-' and ':'",
     })
   }
-  const generate = broker === 'nats' ? generateNatsPermissions : generateRedisPermissions
-  print(generate(await loadSystem(folder), prefix))
+  print(generateRedisPermissions(await loadSystem(folder), prefix))
 }
 
 /**

@@ -155,12 +155,9 @@ function matchExternal(
   }
 }
 
-function eventTargets(
-  { eventEdges }: System,
-  { kafka, nats, redisUrl }: Config,
-): [string, Target][] {
+function eventTargets({ eventEdges }: System, { kafka, redisUrl }: Config): [string, Target][] {
   // A broker's client has its own connections.
-  if ((kafka ?? nats ?? redisUrl) !== undefined) return []
+  if ((kafka ?? redisUrl) !== undefined) return []
   return eventEdges
     .filter(({ topic }) => topic === undefined)
     .map(({ name, source, target }) => [

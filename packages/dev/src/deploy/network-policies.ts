@@ -29,7 +29,6 @@ const DNS_PORTS = ['UDP', 'TCP'].map((protocol) => ({ protocol, port: 53 }))
 const DEFAULT_PORTS = {
   postgres: 5_432,
   kafka: 9_092,
-  nats: 4_222,
   redis: 6_379,
   https: 443,
   http: 80,

@@ -49,7 +49,7 @@ export interface DeploySettings extends ServiceSettings {
   readonly namespace?: string
   readonly clusterDomain?: string
   readonly issuer?: { readonly name: string; readonly kind: 'Issuer' | 'ClusterIssuer' }
-  readonly broker?: Peer & { readonly kind: 'kafka' | 'nats' | 'redis' }
+  readonly broker?: Peer & { readonly kind: 'kafka' | 'redis' }
   readonly dns?: Peer
   readonly telemetry?: Peer
   readonly jwks?: Peer
@@ -178,9 +178,7 @@ function schemaFor({ services, external, clients }: System): Check {
       { name: DNS_LABEL, kind: text('Issuer or ClusterIssuer', /^(?:Cluster)?Issuer$/) },
       ['name', 'kind'],
     ),
-    broker: object({ ...PEER, kind: text('kafka, nats or redis', /^(?:kafka|nats|redis)$/) }, [
-      'kind',
-    ]),
+    broker: object({ ...PEER, kind: text('kafka or redis', /^(?:kafka|redis)$/) }, ['kind']),
     dns: object(LOCATION),
     telemetry: object(PEER),
     jwks: object(PEER),

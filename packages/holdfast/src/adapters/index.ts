@@ -8,10 +8,9 @@ export { type InternalServeOptions, WRAP_NETWORK } from './internal-options.ts'
 export { fetchHandler, nodeListener, NodeRequest } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'
 export { formatOrigin } from './http/origin.ts'
-export { inspectCertificate, inspectKafka, inspectNats, loadKafkaHistory } from './inspect.ts'
+export { inspectCertificate, inspectKafka, loadKafkaHistory } from './inspect.ts'
 export { kafkaGuarantees } from './kafka/guarantees.ts'
 export { findRisks, findUnsafeSettings, listTopics } from './kafka/topics.ts'
-export { natsGuarantees } from './nats/guarantees.ts'
 export {
   connectService,
   listenUrlOf,
@@ -35,7 +34,6 @@ export { CONNECTION_LIMITS_SQL, connectionsPerInstance } from './postgres/pool-s
 export { configOf, interceptServe, serve, type ServeOptions } from './serve.ts'
 export { getArrayRowParser } from './sql-clients/array-row-parsers.ts'
 export { guardPgPools } from './sql-clients/guard-pg-pools.ts'
-export { generateNatsPermissions } from './nats/permissions.ts'
 export { generateRedisPermissions } from './redis/permissions.ts'
 export { installExtensions, librariesFor } from './pglite/extensions.ts'
 export type { InstrumentListeners } from './telemetry/instruments.ts'

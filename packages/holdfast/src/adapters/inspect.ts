@@ -1,27 +1,12 @@
 /**
- * Read-only inspections of NATS, Kafka and of certificate files, for the command line.
+ * Read-only inspections of Kafka and of certificate files, for the command line.
  */
 import { HoldfastError, isError } from '../base/errors/index.ts'
 import type { Config, KafkaAddress } from '../host/index.ts'
 import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
 import { importAdapter } from './optional-module.ts'
 import type { Topic, TopicState } from './kafka/topics.ts'
-import type { NatsInspection, NatsState } from './nats/inspect.ts'
 import { CertificateFiles } from './tls/certificate-files.ts'
-
-/** Loads the optional NATS client and reads the streams. @throws HF_BROKER_*, HF_CONFIG_INVALID */
-export async function inspectNats(options: NatsInspection): Promise<NatsState> {
-  const { inspect } = await importAdapter<typeof import('./nats/inspect.ts')>('nats/inspect').catch(
-    (cause: unknown) => {
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: 'NATS is configured, but its client is not installed',
-        fix: 'npm install @nats-io/transport-node @nats-io/jetstream',
-        cause,
-      })
-    },
-  )
-  return inspect(options)
-}
 
 /** Loads the optional Kafka client and describes a topic. @throws HF_BROKER_*, HF_CONFIG_INVALID */
 export async function inspectKafka(

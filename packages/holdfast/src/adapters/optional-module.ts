@@ -32,7 +32,7 @@ export async function importAdapter<Module>(name: string): Promise<Module> {
 }
 
 /**
- * Returns the path of an adapter's module, such as `nats/nats`. The file does not exist if the application has bundled
+ * Returns the path of an adapter's module, such as `redis/redis`. The file does not exist if the application has bundled
  * Holdfast.
  *
  * The published package has this code in `dist/chunks`, which is as deep as `src/adapters`. Each such module must be an

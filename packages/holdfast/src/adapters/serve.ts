@@ -102,9 +102,9 @@ export interface ServeOptions extends InstrumentListeners {
    */
   readonly onUnknownRoute?: (method: string, path: string) => void
   /**
-   * The broker that carries events, such as `nats(…)` from `holdfast/nats`.
+   * The broker that carries events, such as `redis(…)` from `holdfast/redis`.
    *
-   * @defaultValue the one whose `HOLDFAST_KAFKA_URL`, `HOLDFAST_NATS_URL` or `HOLDFAST_REDIS_URL` is set, and
+   * @defaultValue the one whose `HOLDFAST_KAFKA_URL` or `HOLDFAST_REDIS_URL` is set, and
    *   otherwise HTTP without a broker
    */
   readonly broker?: BrokerFactory
@@ -384,9 +384,7 @@ async function selectBroker(
  */
 async function loadBroker({
   kafka: kafkaConfig,
-  nats: natsConfig,
   redisUrl,
-  natsServersByService,
   redisUrlsByService,
   acceptsBrokerDataLoss: acceptDataLoss,
 }: Config): Promise<BrokerFactory | undefined> {
@@ -400,30 +398,19 @@ async function loadBroker({
       kafka({ url: urlsByService.get(context.service.name) ?? url, replicas })(context)
     return Object.assign(create, { isKafka: true })
   }
-  if (redisUrl !== undefined) {
-    const { redis } = await importBroker<typeof import('./redis/redis.ts')>(
-      'redis',
-      '@redis/client',
+  if (redisUrl === undefined) return undefined
+  const { redis } = await importBroker<typeof import('./redis/redis.ts')>('redis', '@redis/client')
+  return (context) =>
+    redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl, acceptDataLoss })(
+      context,
     )
-    return (context) =>
-      redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl, acceptDataLoss })(
-        context,
-      )
-  }
-  if (natsConfig === undefined) return undefined
-  const packages = '@nats-io/transport-node @nats-io/jetstream'
-  const { nats } = await importBroker<typeof import('./nats/nats.ts')>('nats', packages)
-  return (context) => {
-    const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
-    return nats({ ...natsConfig, servers, acceptDataLoss })(context)
-  }
 }
 
-async function importBroker<Module>(name: string, packages: string): Promise<Module> {
+async function importBroker<Module>(name: string, client: string): Promise<Module> {
   return importAdapter<Module>(`${name}/${name}`).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'a broker is configured, but its client is not installed',
-      fix: `npm install ${packages}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,
+      fix: `npm install ${client}. If the program is bundled, import \`${name}\` from 'holdfast/${name}' and pass it to \`serve\` as \`broker\`.`,
       cause,
     })
   })

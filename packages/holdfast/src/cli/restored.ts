@@ -85,13 +85,12 @@ async function findLostEvents(
   { name }: Service,
   database: Database,
 ): Promise<{ readonly edges: readonly string[]; readonly after: string | null } | undefined> {
-  const { nats, redisUrl, natsServersByService, redisUrlsByService } = projectConfig(system)
   // Kafka's positions are restored with the waiting events, so it delivers the lost ones again.
-  const broker = nats ?? redisUrl ?? natsServersByService.get(name) ?? redisUrlsByService.get(name)
+  const { redisUrl } = projectConfig(system)
   const edges = system.eventEdges
     .filter(({ source, target, isPushed }) => target === name && source !== name && !isPushed)
     .map((edge) => edge.name)
-  if (broker === undefined || edges.length === 0) return undefined
+  if (redisUrl === undefined || edges.length === 0) return undefined
   const { rows } = await database.query<{ after: string | null }>(
     `select to_json(max(created_at)) #>> '{}' as after from hf.inbox where kind = (select hf.inbox_kind('event'))`,
     [],

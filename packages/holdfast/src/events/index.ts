@@ -43,7 +43,7 @@ export {
 } from './dead-letters/orphaned.ts'
 export { FailureStreaks, type RelayHealth, type RelayProblem } from './delivery/health.ts'
 export { createRelay } from './relay/relay.ts'
-export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
+export { defaultBrokerPrefix } from './broker/broker-prefix.ts'
 export { withSendSpans } from './broker/traced-broker.ts'
 export type { Relay } from './relay/relay.ts'
 export { BATCH_MEDIA_TYPE, EVENT_MEDIA_TYPE, writeEnvelope } from './envelope/envelope.ts'

@@ -17,7 +17,7 @@ export type ContentMode = 'structured' | 'binary'
 
 /** The delivery guarantees of one broker. */
 export interface BrokerGuarantees {
-  /** The display name, such as `HTTP push` or `NATS JetStream R3`. */
+  /** The display name, such as `HTTP push` or `Kafka R3`. */
   readonly name: string
   /** Who lets the outbox delete an event: the `broker` that has stored it, or the `consumer` that has committed its effect. */
   readonly ack: 'broker' | 'consumer'

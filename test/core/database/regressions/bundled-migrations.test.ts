@@ -50,7 +50,7 @@ async function bundle(t: TestContext): Promise<Project> {
     metafile: true,
   })
   const optional = Object.keys(metafile.inputs).filter((path) =>
-    /node_modules\/(?:@nats-io|@redis|@electric-sql|kysely|drizzle-orm)\//.test(path),
+    /node_modules\/(?:@platformatic|@redis|@electric-sql|kysely|drizzle-orm)\//.test(path),
   )
   assert.deepEqual(optional, [], 'bundling must not need an optional package')
   assert.deepEqual(warnings, [])
@@ -77,8 +77,8 @@ test('each service of a bundle applies the subfolder with its name', async (t) =
     'orders migrations applied: 0001_orders.sql',
   ])
   assert.match(
-    await start(files, { ...environment, HOLDFAST_NATS_URL: 'nats://127.0.0.1:1' }),
-    /^HF_CONFIG_INVALID.*'holdfast\/nats'/,
+    await start(files, { ...environment, HOLDFAST_REDIS_URL: 'redis://127.0.0.1:1' }),
+    /^HF_CONFIG_INVALID.*'holdfast\/redis'/,
   )
 })
 

@@ -8,7 +8,6 @@
 import { dirname } from 'node:path'
 import {
   kafkaGuarantees,
-  natsGuarantees,
   REDIS_STREAMS,
   readConfig,
   type System,
@@ -80,10 +79,9 @@ export async function map(path: string, options: MapCommandOptions): Promise<voi
 
 /** Returns the guarantees of the broker that the current environment configures. */
 function configuredBroker(system: System): Pick<MapOptions, 'broker'> {
-  const { kafka, nats, redisUrl } = readConfig(process.env, system)
+  const { kafka, redisUrl } = readConfig(process.env, system)
   if (kafka !== undefined) return { broker: kafkaGuarantees(kafka.replicas) }
-  if (redisUrl !== undefined) return { broker: REDIS_STREAMS }
-  return nats === undefined ? {} : { broker: natsGuarantees(nats.replicas) }
+  return redisUrl === undefined ? {} : { broker: REDIS_STREAMS }
 }
 
 async function printMap(

@@ -115,7 +115,7 @@ function describeBroker(
   return `acknowledged by ${name}; LOST if ${durability}`
 }
 
-/** Returns a short form of the broker's guarantee for diagrams: `NATS JetStream R3 · broker ack`. */
+/** Returns a short form of the broker's guarantee for diagrams: `Kafka R3 · broker ack`. */
 export function formatBrokerLabel(
   { isPushed, topic }: Pick<EventEdge, 'isPushed' | 'topic'>,
   { name, ack }: BrokerGuarantees,

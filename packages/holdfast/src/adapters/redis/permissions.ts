@@ -5,7 +5,7 @@
  * therefore has its own selector, and only the producer's includes XADD. Redis also checks the
  * commands that a script runs.
  */
-import { defaultBrokerPrefix, listBrokerUsers } from '../../events/index.ts'
+import { defaultBrokerPrefix } from '../../events/index.ts'
 import type { System } from '../../model/index.ts'
 import { edgePrefix } from './names.ts'
 
@@ -15,17 +15,29 @@ const PRODUCER_COMMANDS = '+eval +exists +get +set +xlen +xadd +publish'
 const CONSUMER_COMMANDS =
   '+eval +xgroup|create +xpending +xclaim +xreadgroup +xack +xdel +decrby +publish +subscribe'
 
-/** Returns one `ACL SETUSER` command per service, each on its own line. */
+/** Returns one line with an `ACL SETUSER` command for each service, and for each external producer. */
 export function generateRedisPermissions(
   system: System,
   prefix: string = defaultBrokerPrefix(system),
 ): string {
   const selector = (edge: string, commands: string): string =>
     `(~${edgePrefix(prefix, edge)}* &${edgePrefix(prefix, edge)}* ${commands})`
-  const commands = listBrokerUsers(system).map(({ name, produces, consumes }) => [
-    `ACL SETUSER ${name} ${BASE_RULES}`,
-    ...produces.map((edge) => selector(edge.name, PRODUCER_COMMANDS)),
-    ...consumes.map((edge) => selector(edge.name, CONSUMER_COMMANDS)),
+  // A service's events to itself and to foreign services do not pass through the broker.
+  const edges = system.eventEdges.filter(
+    ({ source, target, topic, isPushed }) => source !== target && topic === undefined && !isPushed,
+  )
+  const users = new Set([
+    ...system.services.map(({ name }) => name),
+    ...edges.map(({ source }) => source),
+  ])
+  const commands = [...users].map((user) => [
+    `ACL SETUSER ${user} ${BASE_RULES}`,
+    ...edges
+      .filter(({ source }) => source === user)
+      .map(({ name }) => selector(name, PRODUCER_COMMANDS)),
+    ...edges
+      .filter(({ target }) => target === user)
+      .map(({ name }) => selector(name, CONSUMER_COMMANDS)),
   ])
   return commands.map((parts) => parts.join(' ')).join('\n')
 }

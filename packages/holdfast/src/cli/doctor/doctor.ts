@@ -23,7 +23,6 @@ import {
 import { checkDatabases, type Deployment } from './databases.ts'
 import { checkEtcd } from './etcd.ts'
 import { checkKafka } from './kafka.ts'
-import { checkNats } from './nats.ts'
 import { checkSharding } from './shards.ts'
 
 const NODE_VERSION_MIN = 22
@@ -93,7 +92,7 @@ export async function diagnose(
     transactionAgeMsMax: TRANSACTION_AGE_MS_MAX,
     ...overrides,
   }
-  const { services: names, etcd, nats, kafka } = config
+  const { services: names, etcd, kafka } = config
   const services = system.services.filter(({ name }) => names.includes(name))
   const databases = checkDatabases(services, deployment)
   const others = [
@@ -103,14 +102,6 @@ export async function diagnose(
   for (const service of services.filter((each) => listDirectTargets(system, each).length > 0))
     others.push(runCheck('addresses', service.name, () => checkAddresses(service, system, config)))
   if (etcd !== undefined) others.push(runCheck('etcd-quorum', 'etcd', () => checkEtcd(etcd)))
-  if (nats !== undefined) {
-    for (const name of names) {
-      const servers = config.natsServersByService.get(name) ?? nats.servers
-      others.push(
-        runCheck('nats-quorum', name, () => checkNats(system, name, { ...nats, servers })),
-      )
-    }
-  }
   if (kafka !== undefined)
     others.push(...services.flatMap((each) => checkKafka(system, each, kafka)))
   const sharding = await Promise.all(services.map((service) => checkSharding(service, config)))

@@ -79,51 +79,25 @@ for (const name of ['payments:8080', 'http://payments', 'payments/a', 'a b', 'fd
     )
   })
 
-test('HOLDFAST_NATS_URL selects NATS, and three servers default to three replicas', () => {
-  assert.equal(readConfig({}, shop).nats, undefined)
-  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0' }), {
-    servers: ['nats://n0'],
-    replicas: 1,
+for (const name of ['HOLDFAST_NATS_URL', 'HOLDFAST_NATS_URL_ORDERS'])
+  test(`${name} from version 0.3 is refused, so that no events are stranded in NATS`, () => {
+    assert.throws(() => readConfig({ [name]: 'nats://me:hunter2@n0' }, shop), {
+      code: 'HF_CONFIG_INVALID',
+      detail: new RegExp(
+        `^${name} is set, but NATS is no longer supported. With Holdfast 0.3(?!.*hunter2)`,
+      ),
+    })
   })
-  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0, nats://n1,tls://n2' }), {
-    servers: ['nats://n0', 'nats://n1', 'tls://n2'],
-    replicas: 3,
-  })
-})
 
-test('F1: an invalid HOLDFAST_NATS_URL is rejected without showing its password', () => {
-  const environment = {
-    HOLDFAST_NATS_URL: 'http://me:hunter2@n0',
-    HOLDFAST_NATS_REPLICAS: '2',
-  }
-
-  assert.throws(
-    () => readConfig(environment, shop),
-    (error) =>
-      isHoldfastError(error, 'HF_CONFIG_INVALID') &&
-      Object.keys(environment).every((name) => error.detail.includes(name)) &&
-      !error.message.includes('hunter2'),
-  )
-})
-
-test('HOLDFAST_REDIS_URL selects Redis and cannot be combined with NATS', () => {
+test('HOLDFAST_REDIS_URL selects Redis, and an invalid one is rejected without its password', () => {
   const HOLDFAST_REDIS_URL = 'redis://me:hunter2@r0'
 
   assert.equal(readConfig({ HOLDFAST_REDIS_URL }, shop).redisUrl, HOLDFAST_REDIS_URL)
-  for (const invalid of [
-    { HOLDFAST_REDIS_URL: 'http://me:hunter2@r0' },
-    { HOLDFAST_REDIS_URL, HOLDFAST_NATS_URL: 'nats://n0' },
-  ]) {
-    assert.throws(
-      () => readConfig(invalid, shop),
-      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
-    )
-  }
+  assert.throws(
+    () => readConfig({ HOLDFAST_REDIS_URL: 'http://me:hunter2@r0' }, shop),
+    (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
+  )
 })
-
-function readNats(environment: Readonly<Record<string, string>>): unknown {
-  return readConfig(environment, shop).nats
-}
 
 test('the internal ports bind to the loopback address unless HOLDFAST_INTERNAL_HOST is set', () => {
   const exposed = readConfig({ HOST: '0.0.0.0' }, shop)

@@ -78,15 +78,11 @@ export interface Config extends ReplicaConfig {
   readonly services: readonly string[]
   /** The part of their work that this process does. */
   readonly role: Role
-  /** The NATS servers and the number of replicas of each event, if NATS is the broker. */
-  readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
   /** Present if Kafka is the broker. */
   readonly kafka: KafkaConfig | undefined
   /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
-  /** The NATS servers of individual services, with their credentials, by service name. */
-  readonly natsServersByService: ReadonlyMap<string, readonly string[]>
-  /** `HOLDFAST_BROKER_ACCEPT_DATA_LOSS`: allows a NATS or Redis server that can lose acknowledged events. */
+  /** `HOLDFAST_BROKER_ACCEPT_DATA_LOSS`: allows a Redis server that can lose acknowledged events. */
   readonly acceptsBrokerDataLoss: boolean
   /** The Redis URLs of individual services, with their credentials, by service name. */
   readonly redisUrlsByService: ReadonlyMap<string, string>
@@ -165,15 +161,15 @@ export function readConfig(environment: Environment, system: System): Config {
     ),
     services,
     role: readRole(environment['HOLDFAST_ROLE'] || 'all', local, problems),
-    nats: readNats(environment, problems),
     acceptsBrokerDataLoss: readDataLossConsent(environment, problems),
     kafka: readKafka(environment, system, problems),
     redisUrl: readRedisUrl(environment, problems),
-    ...readServiceBrokerUrls(environment, system, problems),
+    redisUrlsByService: readServiceRedisUrls(environment, system, problems),
     access: readAccessMode(environment, problems),
     admin: readAdminConfig(environment, problems),
     etcd: readEtcd(environment, problems),
   }
+  rejectNats(environment, problems)
   if (problems.length === 0) return config
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
 }
@@ -345,24 +341,14 @@ function readPasswordFile(environment: Environment, service: string): string | u
   return own || environment['DATABASE_PASSWORD_FILE'] || undefined
 }
 
-function readNats(environment: Environment, problems: string[]): Config['nats'] {
-  const text = environment['HOLDFAST_NATS_URL']
-  if (text === undefined || text === '') return undefined
-  const servers = text.split(',').map((each) => each.trim())
-  if (!servers.every(isNatsUrl)) {
-    problems.push(
-      'HOLDFAST_NATS_URL must look like nats://host:4222,nats://… (its value is not shown)',
-    )
+/** Version 0.3 supported NATS. Ignoring its variables would switch to HTTP, and strand the events in its streams. */
+function rejectNats(environment: Environment, problems: string[]): void {
+  for (const [name, value] of Object.entries(environment)) {
+    if (value && name.startsWith('HOLDFAST_NATS_URL'))
+      problems.push(
+        `${name} is set, but NATS is no longer supported. With Holdfast 0.3, stop emitting events and wait until all have been consumed. Then unset the variable to use HTTP, or configure Kafka or Redis instead`,
+      )
   }
-  const fallback = servers.length >= 3 ? 3 : 1
-  const limits = { fallback, min: 1, max: 5 }
-  const replicas = readInteger(environment, 'HOLDFAST_NATS_REPLICAS', limits, problems)
-  if (replicas % 2 === 0) {
-    problems.push(
-      `HOLDFAST_NATS_REPLICAS must be 1, 3 or 5, because ${replicas} replicas tolerate no more failures than ${replicas - 1}`,
-    )
-  }
-  return { servers, replicas }
 }
 
 function readKafka(
@@ -384,42 +370,27 @@ function readRedisUrl(environment: Environment, problems: string[]): string | un
   if (text === undefined || text === '') return undefined
   if (!isRedisUrl(text))
     problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
-  if (environment['HOLDFAST_NATS_URL'])
-    problems.push(
-      'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
-    )
   return text
 }
 
-function readServiceBrokerUrls(
+function readServiceRedisUrls(
   environment: Environment,
   { services }: System,
   problems: string[],
-): Pick<Config, 'natsServersByService' | 'redisUrlsByService'> {
+): Config['redisUrlsByService'] {
   const names = services.map(({ name }) => name)
-  const read = (
-    shared: string,
-    name: string,
-    isValid: (text: string) => boolean,
-  ): string | undefined => {
+  return readByName(names, (service) => {
+    const name = `HOLDFAST_REDIS_URL_${toEnvName(service)}`
     const text = environment[name]
     if (text === undefined || text === '') return undefined
-    if (!environment[shared]) problems.push(`${name} is set, but ${shared} is not`)
-    else if (!isValid(text))
-      problems.push(`${name} must have the same form as ${shared} (its value is not shown)`)
-    return text
-  }
-  return {
-    natsServersByService: readByName(names, (name) => {
-      const text = read('HOLDFAST_NATS_URL', `HOLDFAST_NATS_URL_${toEnvName(name)}`, (urls) =>
-        splitList(urls).every(isNatsUrl),
+    if (!environment['HOLDFAST_REDIS_URL'])
+      problems.push(`${name} is set, but HOLDFAST_REDIS_URL is not`)
+    else if (!isRedisUrl(text))
+      problems.push(
+        `${name} must have the same form as HOLDFAST_REDIS_URL (its value is not shown)`,
       )
-      return text === undefined ? undefined : splitList(text)
-    }),
-    redisUrlsByService: readByName(names, (name) =>
-      read('HOLDFAST_REDIS_URL', `HOLDFAST_REDIS_URL_${toEnvName(name)}`, isRedisUrl),
-    ),
-  }
+    return text
+  })
 }
 
 function splitList(text: string): readonly string[] {
@@ -458,10 +429,6 @@ function readEtcd(environment: Environment, problems: string[]): EtcdOptions | u
   const problem = describeEtcdProblem(etcd)
   if (problem !== undefined) problems.push(`HOLDFAST_ETCD_URL: ${problem}`)
   return etcd
-}
-
-function isNatsUrl(text: string): boolean {
-  return URL.canParse(text) && /^(nats|tls):$/.test(new URL(text).protocol)
 }
 
 /**

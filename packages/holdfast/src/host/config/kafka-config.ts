@@ -97,11 +97,9 @@ export function readKafkaUrls(
     if (own !== undefined) urlsByService.set(service, own)
   }
   if (url === undefined) return undefined
-  for (const other of ['HOLDFAST_NATS_URL', 'HOLDFAST_REDIS_URL'].filter(
-    (each) => environment[each],
-  ))
+  if (environment['HOLDFAST_REDIS_URL'])
     problems.push(
-      `HOLDFAST_KAFKA_URL and ${other} are both set, but a system has only one broker. Unset one of them`,
+      'HOLDFAST_KAFKA_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
     )
   return { url, urlsByService }
 }
