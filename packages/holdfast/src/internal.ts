@@ -71,7 +71,6 @@ export {
   type CallOptions,
   client,
   command,
-  type ContentMode,
   contract,
   type Contract,
   DEADLINE_MS_DEFAULT,

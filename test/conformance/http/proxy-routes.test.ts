@@ -4,9 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Contract, contract, query, service, type System, system } from 'holdfast'
-import { parseAllDocuments } from 'yaml'
 import { z } from 'zod'
-import { generateHttpRoutes, generateNginxRoutes } from '../../../packages/dev/src/deploy/index.ts'
+import { generateNginxRoutes } from '../../../packages/dev/src/deploy/index.ts'
 import { createGateway } from '../../../packages/holdfast/src/host/index.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { noDatabase } from '../../support/manual-services.ts'
@@ -85,29 +84,6 @@ test('one process answers a preflight request for the methods of the others', as
   assert.equal(headers['allow'], 'GET, HEAD, POST, PUT, OPTIONS')
 })
 
-test('HTTPRoutes name a method only where services share a path', () => {
-  const many = Array.from({ length: 64 }, (_, index) => `GET /n${index}`)
-  const shop = systemOf({ one: ['PUT /a/:x'], two: ['GET /a/b', ...many] })
-
-  const yaml = generateHttpRoutes(shop, {}, { gateway: 'edge/public', hostname: ['shop.example'] })
-
-  const [one, ...others] = parseAllDocuments(yaml).map((each) => each.toJS())
-  const matches = [
-    { path: { type: 'Exact', value: '/v1.0/a/b' }, method: 'PUT' },
-    { path: { type: 'RegularExpression', value: '/v1[.]0/a/[^/]+$' } },
-  ]
-  assert.deepEqual(one.spec, {
-    parentRefs: [{ namespace: 'edge', name: 'public' }],
-    hostnames: ['shop.example'],
-    rules: [{ matches, backendRefs: [{ name: 'one', port: 80 }] }],
-  })
-  assert.deepEqual(
-    others.map(({ spec }) => spec.rules[0].matches.length),
-    [64, 1],
-  )
-})
-
 test('routes that a proxy could get wrong are not exported', () => {
-  assert.throws(() => generateHttpRoutes(overlapping, {}, { gateway: 'public' }), /which one wins/)
   assert.throws(() => generateNginxRoutes(systemOf({ one: ['GET /a;b'] })), /differently/)
 })

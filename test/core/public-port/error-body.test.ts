@@ -10,11 +10,7 @@ import { errorBody, type PublicError } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'
-import {
-  generateClient,
-  generateOpenApi,
-  generateReferencePage,
-} from '../../../packages/dev/src/codegen/index.ts'
+import { generateClient, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import { createGateway } from '../../../packages/holdfast/src/host/index.ts'
 import { noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
@@ -27,7 +23,7 @@ const seats = contract(
       input: z.object({ seat: z.string().min(2, 'short').regex(/\d/, 'no row') }),
       output: z.string(),
       refuses: { taken: z.object({ by: z.string() }) },
-      http: { route: 'POST /check', errorStatus: { taken: 409 }, description: '</script><b>' },
+      http: { route: 'POST /check', errorStatus: { taken: 409 } },
     }),
   },
   { principal: z.object({ id: z.string() }) },
@@ -189,12 +185,6 @@ test('OpenAPI describes the body, the status and the scheme', async () => {
     },
   })
   assert.deepEqual(await new Validator().validate(document), { valid: true })
-})
-
-test('a description cannot add markup to the reference page', async () => {
-  const page = generateReferencePage((await start()).shop)
-
-  assert.ok(page.includes(String.raw`\u003c/script>\u003cb>`))
 })
 
 test('invalid error settings are rejected', () => {

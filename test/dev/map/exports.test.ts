@@ -1,29 +1,23 @@
 /**
- * Tests that the exported OpenAPI and AsyncAPI documents are accurate. It checks the rules that the
+ * Tests that the exported OpenAPI documents are accurate. It checks the rules that the
  * official schemas (`official-schemas.test.ts`) cannot express, and validates the responses of a
  * real service against the exported schemas.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import {
-  generateAsyncApi,
-  importOpenApi,
-  generateOpenApi,
-} from '../../../packages/dev/src/codegen/index.ts'
+import { importOpenApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../../packages/dev/src/map/index.ts'
 import {
   command,
   compensation,
   contract,
-  event,
   query,
   service,
   sql,
   system,
 } from '../../../packages/holdfast/src/model/index.ts'
 import type { Operations } from '../../../packages/holdfast/src/model/contract.ts'
-import { chat } from '../../../examples/chat/system.ts'
 import { market } from '../../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../../support/payments.ts'
 import { charge, paymentsShop } from '../../support/payments-shop.ts'
@@ -309,58 +303,6 @@ test('success, refusal and error responses of a real service match the OpenAPI d
     assert.ok(!shape.safeParse({}).success)
     if (status >= 400) assert.ok(!shape.safeParse({ ...json, code: undefined }).success)
   }
-})
-
-const asyncApi = generateAsyncApi(market)
-
-test('AsyncAPI: every event is a channel with one sender, every subscription a receiver', () => {
-  const actions = Object.values(at(asyncApi, 'operations')).map((each) =>
-    String(at(each)['action']),
-  )
-
-  assert.equal(asyncApi['asyncapi'], '3.0.0')
-  assert.deepEqual(findBrokenReferences(asyncApi), [])
-  assert.equal(Object.keys(at(asyncApi, 'channels')).length, 2)
-  assert.equal(actions.filter((each) => each === 'send').length, 2)
-  assert.equal(actions.filter((each) => each === 'receive').length, 2)
-  const names = ['channels', 'operations'].flatMap((each) => Object.keys(at(asyncApi, each)))
-  assert.ok(names.every((each) => /^[\w.-]+$/.test(each)))
-})
-
-test('AsyncAPI: an event with several subscribers is one channel with a receiver for each', () => {
-  const document = generateAsyncApi(chat)
-  const actions = Object.values(at(document, 'operations')).map((each) => at(each)['action'])
-
-  assert.deepEqual(findBrokenReferences(document), [])
-  assert.equal(Object.keys(at(document, 'channels')).length, 6)
-  assert.equal(actions.filter((each) => each === 'send').length, 6)
-  assert.equal(actions.filter((each) => each === 'receive').length, 12)
-})
-
-test('AsyncAPI: a receiver documents ordering and delivery, and its message is the CloudEvent that is sent', () => {
-  const receiver = at(asyncApi, 'operations', 'ledger.receives.orders.paid')
-  const payload = at(asyncApi, 'components', 'messages', 'orders.paid', 'payload')
-
-  assert.deepEqual(receiver['x-holdfast-order'], { scope: 'per key', key: 'orderId' })
-  assert.equal(receiver['x-holdfast-delivery'], 'at least once')
-  assert.deepEqual(at(payload, 'properties', 'type'), { const: 'orders.paid' })
-  assert.deepEqual(Object.keys(at(payload, 'properties', 'data', 'properties')), [
-    'orderId',
-    'sku',
-    'quantity',
-    'cents',
-  ])
-})
-
-test('AsyncAPI: an event without an ordering key guarantees no order', () => {
-  const noted = event({ payload: z.object({}) })
-  const sender = at(
-    generateAsyncApi(singleServiceSystem({ noted })),
-    'operations',
-    'lone.sends.noted',
-  )
-
-  assert.deepEqual(sender['x-holdfast-order'], { scope: 'none' })
 })
 
 test('a compensation names the command that it undoes', () => {

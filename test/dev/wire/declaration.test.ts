@@ -7,7 +7,7 @@ import { command, contract, edge, system, topic } from 'holdfast'
 import { foreignService } from 'holdfast/auth'
 import { readConfig } from 'holdfast/internal'
 import { z } from 'zod'
-import { generateAsyncApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
+import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import { listWorkloads } from '../../../packages/dev/src/deploy/workloads.ts'
 import {
   buildMap,
@@ -84,10 +84,9 @@ test('breaking changes count it as a provider and as a consumer', () => {
   ])
 })
 
-test('the exports describe what it must implement', () => {
+test('the OpenAPI export describes what it must implement', () => {
   assert.ok('/legacy/add' in Object(generateOpenApi(mixed, { internal: true })['paths']))
   assert.deepEqual(generateOpenApi(mixed)['paths'], {})
-  assert.ok('legacy.receives.ledger.added' in Object(generateAsyncApi(mixed)['operations']))
 })
 
 test('a deployment needs its address and admits it, but has no workload or queue for it', () => {

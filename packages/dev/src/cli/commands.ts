@@ -367,52 +367,20 @@ function append(value: string, earlier: readonly string[] = []): readonly string
   return [...earlier, value]
 }
 
-function addRouteCommands(cli: Command): void {
+function addExportCommands(cli: Command): void {
+  addDeploymentCommands(cli)
   cli
     .command('nginx')
     .description('export the public routes as nginx locations')
     .argument(...FOLDER_ARGUMENT)
     .action(async (folder) => (await import('./export.ts')).exportNginx(folder))
   cli
-    .command('gateway-api')
-    .description('export the public routes as HTTPRoutes of the Kubernetes Gateway API')
-    .argument(...FOLDER_ARGUMENT)
-    .requiredOption('--gateway <name>', 'the Gateway to attach to, as NAME or NAMESPACE/NAME')
-    .option(
-      '--hostname <name>',
-      "a host name of the API (repeatable; default: the Gateway's)",
-      append,
-    )
-    .action(async (folder, options) =>
-      (await import('./export.ts')).exportGatewayApi(folder, options),
-    )
-  cli
-    .command('reference')
-    .description('export an API reference as one HTML page')
-    .argument(...FOLDER_ARGUMENT)
-    .option('--server <origin>', 'an origin of the API (repeatable)', append)
-    .action(async (folder, options) =>
-      (await import('./export.ts')).exportReference(folder, options),
-    )
-}
-
-function addExportCommands(cli: Command): void {
-  addDeploymentCommands(cli)
-  addRouteCommands(cli)
-  cli
     .command('openapi')
     .description('export public operations as OpenAPI 3.1')
     .argument(...FOLDER_ARGUMENT)
     .option('--server <origin>', 'an origin of the API (repeatable)', append)
     .option('--internal', 'also describe internal operations and their callers')
-    .action(async (folder, options) =>
-      (await import('./export.ts')).exportDocument('openapi', folder, options),
-    )
-  cli
-    .command('asyncapi')
-    .description('export events as AsyncAPI 3')
-    .argument(...FOLDER_ARGUMENT)
-    .action(async (folder) => (await import('./export.ts')).exportDocument('asyncapi', folder))
+    .action(async (folder, options) => (await import('./export.ts')).exportOpenApi(folder, options))
   cli
     .command('client')
     .description('generate a typed fetch client for one service, as a single TypeScript file')

@@ -94,7 +94,7 @@ function compare(file: string, text: string): OutputFile {
  *
  * @throws HF_USAGE (effect none)
  */
-export function readSettings(folder: string, system: System): DeploySettings {
+function readSettings(folder: string, system: System): DeploySettings {
   const nearest = join(folder, SETTINGS_FILE)
   const path = existsSync(nearest) ? nearest : join(findProjectRoot(resolve(folder)), SETTINGS_FILE)
   const text = readText(path) ?? '{}'

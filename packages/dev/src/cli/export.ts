@@ -1,49 +1,24 @@
 /**
- * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client,
- * routes for proxies, event edges as broker permissions, and objectives as alerts and dashboards.
+ * Implements `holdfast export`, which prints contracts as OpenAPI or a TypeScript client,
+ * routes for nginx, event edges as broker permissions, and objectives as alerts and dashboards.
  */
-import {
-  generateAsyncApi,
-  generateClient,
-  generateOpenApi,
-  generateReferencePage,
-} from '../codegen/index.ts'
-import { generateHttpRoutes, generateNginxRoutes, type HttpRouteOptions } from '../deploy/index.ts'
+import { generateClient, generateOpenApi } from '../codegen/index.ts'
+import { generateNginxRoutes } from '../deploy/index.ts'
 import { generateAlertRules, generateDashboard } from '../slo/index.ts'
 import { generateRedisPermissions, HoldfastError, loadSystem, print } from 'holdfast/internal'
-import { readSettings } from './export-deployment.ts'
 
-/** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
-export async function exportDocument(
-  kind: 'openapi' | 'asyncapi',
+/** Prints the operations of a system as OpenAPI 3.1. */
+export async function exportOpenApi(
   folder: string,
-  { internal, server }: { readonly internal?: boolean; readonly server?: readonly string[] } = {},
+  { internal, server }: { readonly internal?: boolean; readonly server?: readonly string[] },
 ): Promise<void> {
-  const system = await loadSystem(folder)
-  const document =
-    kind === 'openapi'
-      ? generateOpenApi(system, { internal, servers: server })
-      : generateAsyncApi(system)
+  const document = generateOpenApi(await loadSystem(folder), { internal, servers: server })
   print(JSON.stringify(document, undefined, 2))
-}
-
-/** Prints the API reference of a system as one HTML page. */
-export async function exportReference(
-  folder: string,
-  { server }: { readonly server?: readonly string[] },
-): Promise<void> {
-  print(generateReferencePage(await loadSystem(folder), server))
 }
 
 /** Prints the public routes as nginx locations. @throws HF_USAGE (effect none) */
 export async function exportNginx(folder: string): Promise<void> {
   print(generateNginxRoutes(await loadSystem(folder)))
-}
-
-/** Prints the public routes as HTTPRoutes. @throws HF_USAGE (effect none) */
-export async function exportGatewayApi(folder: string, options: HttpRouteOptions): Promise<void> {
-  const system = await loadSystem(folder)
-  print(generateHttpRoutes(system, readSettings(folder, system), options).trimEnd())
 }
 
 /** Prints the Prometheus rule file of a system, or its Grafana dashboard. */

@@ -1,12 +1,10 @@
 /**
- * Generates OpenAPI and AsyncAPI documents and typed clients from contracts, and contracts from
+ * Generates OpenAPI documents and typed clients from contracts, and contracts from
  * OpenAPI.
  */
-export { generateAsyncApi } from './asyncapi.ts'
 export { generateClient } from './client.ts'
 export { importOpenApi } from './openapi-import/import-openapi.ts'
 export { type CallableOperation, generateOpenApi } from './openapi.ts'
-export { generateReferencePage } from './reference-page.ts'
 export {
   ANY_TYPE,
   asObject,

@@ -1,7 +1,6 @@
 /** Generates deployment files from the declarations of a system (ADR 0073). */
 export { generateCompose } from './compose.ts'
 export { generateDockerfile } from './dockerfile.ts'
-export { generateHttpRoutes, type HttpRouteOptions } from './gateway-api.ts'
 export { generateNginxRoutes } from './nginx.ts'
 export { generateKubernetes } from './kubernetes.ts'
 export { type DeploySettings, parseSettings, SETTINGS_FILE } from './settings.ts'

@@ -42,7 +42,7 @@ export function listProxyPaths(system: System): readonly ProxyPath[] {
 }
 
 /** Returns the shape of the paths that match both shapes, or `undefined` if there are none. */
-export function overlapOf(one: string, other: string): string | undefined {
+function overlapOf(one: string, other: string): string | undefined {
   const [left, right] = [one.split('/'), other.split('/')]
   if (left.length !== right.length) return undefined
   const segments = left.map((mine, index) => {
