@@ -80,7 +80,7 @@ test('holdfast shards with embedded databases', async (t) => {
   await t.test('bad input is a usage error', async () => {
     for (const [args, message] of [
       [['move', '64', '--to', 'b'], /buckets from 0 to 63/],
-      [['plan', '--drain', 'x'], /unknown shard 'x'. Shards: a, b/],
+      [['rebalance', '--dry-run', '--drain', 'x'], /unknown shard 'x'. Shards: a, b/],
       [['isolate', 'acme', '--release'], /is not isolated/],
       [['revert', 'abc'], /there is no move 'abc'/],
       [['status', '--service', 'nope'], /must be one of: usage/],
@@ -100,7 +100,7 @@ test('holdfast shards with embedded databases', async (t) => {
 
     assert.match(out, /\[31\/31\] .* completed[^]*Moved 31 buckets\./)
     assert.equal(code, 0)
-    assert.match((await shards('plan', '--window', '1ms')).out, /nothing to move/)
+    assert.match((await shards('rebalance', '--dry-run', '--window', '1ms')).out, /nothing to move/)
     const { entries } = await dev.call('GET /api/timeline', { kind: 'operator' })
     assert.equal(entries.filter(({ message }) => message.endsWith(': noisy')).length, 2)
   })

@@ -38,7 +38,7 @@ export function Moves({ service, moves }: { service: string; moves: readonly Sha
   const empty = (
     <p class="card-body muted">
       No buckets have been moved. To see what a rebalance would move, run{' '}
-      <code>holdfast shards plan</code>.
+      <code>holdfast shards rebalance --dry-run</code>.
     </p>
   )
   return (

@@ -5,11 +5,6 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { type Duration, durationMs } from '../../base/time/index.ts'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
-const DRAIN_OPTION = [
-  '--drain <shard>',
-  'move all buckets off this shard, so that it can be retired; can be repeated',
-  (shard: string, earlier: readonly string[] = []): string[] => [...earlier, shard],
-] as const
 const DRY_RUN_OPTION = ['--dry-run', 'only check and print what would be done'] as const
 const ID_ARGUMENT = ['<id>', 'the ID of a move, as shown by `shards status`'] as const
 
@@ -22,15 +17,13 @@ export function addShardCommands(parent: Command): void {
       'print load by shard, hot keys and moves; exit with 1 if a shard or a move has failed',
     )
     .action(async (folder, options) => (await run()).runStatus(folder, options))
-  withLoadOptions(addCommand(parent, 'plan'))
-    .description('print the moves that would balance the shards, and their predicted effect')
-    .option(...DRAIN_OPTION)
-    .action(async (folder, options) =>
-      (await run()).runRebalance(folder, { ...options, dryRun: true }),
-    )
   withMoveOptions(addCommand(parent, 'rebalance'))
-    .description('make the moves that `shards plan` prints')
-    .option(...DRAIN_OPTION)
+    .description('move buckets so that the shards have a similar load')
+    .option(
+      '--drain <shard>',
+      'move all buckets off this shard, so that it can be retired; can be repeated',
+      (shard: string, earlier: readonly string[] = []): string[] => [...earlier, shard],
+    )
     .action(async (folder, options) => (await run()).runRebalance(folder, options))
   withMoveOptions(addCommand(parent, 'move', ['<buckets>', 'such as 17 or 0-7,12']))
     .description('move buckets to a shard')
