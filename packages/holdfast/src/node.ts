@@ -33,8 +33,6 @@ export {
   type AttemptContext,
   type ErrorClassification,
   type ErrorClass,
-  oauthClientCredentials,
-  type OAuthClientOptions,
   type Wrapped,
   type WrappedFunction,
 } from './rpc/index.ts'

@@ -97,32 +97,15 @@ test('with a broker, event edges lead to the broker instead of the subscriber', 
   assert.equal(variablesOf(all, 'cart')['HOLDFAST_REDIS_URL'], 'from cart-secrets')
 })
 
-test("a provider's rule has the ports of its API and of its token endpoint", () => {
-  const environment = {
-    HOLDFAST_URL_PROVIDER: 'https://api.test:8443',
-    HOLDFAST_OAUTH_URL_PROVIDER: 'https://login.test:9443/token',
-  }
-  const secrets = ['HOLDFAST_OAUTH_CLIENT_ID_PROVIDER', 'HOLDFAST_OAUTH_CLIENT_SECRET_PROVIDER']
-  const { payments } = describePolicies(manifestsOf(market, { environment, secrets }))
-  assert.deepEqual(payments?.out, [DNS, 'any:5432', 'any:8443', 'any:9443', 'any:443'])
-  assert.throws(
-    () => manifestsOf(market, { environment, services: { payments: { secrets } } }),
-    /cart would not start without HOLDFAST_OAUTH_CLIENT_ID_PROVIDER/,
-  )
-})
-
-test('a service that calls a provider can reach the proxy, and a token endpoint that is secret', () => {
+test('a service that calls a provider can reach its port and the proxy', () => {
   const { payments, profiles } = describePolicies(
     manifestsOf(market, {
       environment: { HOLDFAST_URL_PROVIDER: 'https://a.test:8443', https_proxy: 'http://p:3128' },
-      secrets: ['URL', 'CLIENT_ID', 'CLIENT_SECRET'].map(
-        (each) => `HOLDFAST_OAUTH_${each}_PROVIDER`,
-      ),
       external: { provider: { namespace: 'bank' } },
       proxy: { namespace: 'squid' },
     }),
   )
-  assert.deepEqual(payments?.out.slice(2), ['bank:8443', 'bank:443', 'squid:3128', 'any:443'])
+  assert.deepEqual(payments?.out.slice(2), ['bank:8443', 'squid:3128', 'any:443'])
   assert.deepEqual(profiles?.out.slice(2), ['any:443'])
 })
 
@@ -213,7 +196,7 @@ test('invalid settings are reported by name, without their values', () => {
     [{ replicas: 0, database: { cidrs: ['10.0.0.1'] } }, /replicas must be.*cidrs\[0\] must be/],
     [{ extraEgress: [{ namespace: 'mail' }] }, /extraEgress\[0\].port is required/],
     [{ environment: { MAIL_KEY: 'hunter2' } }, /MAIL_KEY looks like a secret/],
-    [{ environment: { HOLDFAST_OAUTH_CLIENT_SECRET_A: 'hunter2' } }, /looks like a secret/],
+    [{ environment: { HOLDFAST_CREDENTIALS_A: 'hunter2' } }, /looks like a secret/],
     [{ environment: { MAIL: 'smtp://a:hunter2@b' } }, /MAIL looks like a secret/],
     [{ environment: { HOLDFAST_ALLOW_PLAINTEXT: 'true' } }, /remove HOLDFAST_ALLOW_PLAINTEXT/],
     [{ secrets: ['HOLDFAST_REDIS_URL_ORDERS'] }, /remove HOLDFAST_REDIS_URL_ORDERS/],

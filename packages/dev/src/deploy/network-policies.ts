@@ -6,7 +6,7 @@
  *   N2. Every rule names its ports.
  *   N3. A migration reaches only DNS and its database, and nothing reaches it.
  */
-import { type System, toEnvName } from 'holdfast/internal'
+import type { System } from 'holdfast/internal'
 import type { ProcessGroup } from './processes.ts'
 import type { DeploySettings, Peer } from './settings.ts'
 import { PORTS, toDnsLabel, urlVariable, type Workload } from './workloads.ts'
@@ -142,11 +142,9 @@ function listEgress(system: System, settings: DeploySettings, workload: Workload
     ...(usesBroker && broker
       ? [{ peer: broker, port: DEFAULT_PORTS[broker.kind], setting: 'broker' }]
       : []),
-    ...providers.flatMap((name) => {
-      const api = environment[urlVariable(name)] ?? UNKNOWN_URL
-      const tokens = urlsIn(new RegExp(`^HOLDFAST_OAUTH_URL_${toEnvName(name)}$`))
-      return rulesForUrls(`external.${name}`, external?.[name], [api, ...tokens].join(','))
-    }),
+    ...providers.flatMap((name) =>
+      rulesForUrls(`external.${name}`, external?.[name], environment[urlVariable(name)]),
+    ),
     ...rulesForUrls('proxy', proxy, proxies.join(',')),
     ...(collectors.length > 0 || telemetry
       ? rulesForUrls('telemetry', telemetry, collectors.join(',') || undefined)

@@ -124,7 +124,7 @@ const PEER = { ...LOCATION, port: PORT }
 
 /** Names that usually hold a secret, and URLs with a user or a password. */
 const SECRET_NAME =
-  /^DATABASE_.*URL|^HOLDFAST_(?:CREDENTIALS|WEBHOOK_SECRET|OAUTH_CLIENT_SECRET)_|(?:SECRET|PASSWORD|TOKEN|_KEY|OTLP.*_HEADERS)$/
+  /^DATABASE_.*URL|^HOLDFAST_(?:CREDENTIALS|WEBHOOK_SECRET)_|(?:SECRET|PASSWORD|TOKEN|_KEY|OTLP.*_HEADERS)$/
 const SECRET_VALUE = /:\/\/[^/\s]*@/
 
 function checkVariable(name: string): Check {

@@ -81,7 +81,6 @@ export function listWorkloads(system: System, settings: DeploySettings): readonl
       const given = combineSettings(settings, settings.services?.[service.name] ?? {})
       const own = { ...given, environment: { ...LONG_SHUTDOWN, ...given.environment } }
       const config = readOwnConfig(system, own)
-      assertCompleteOAuth(system, service, own)
       const targets = listDirectTargets(system, service)
       const providers = sorted(targets.filter((target) => !internal.has(target)))
       const usesBroker = settings.broker !== undefined && hasEvents(service)
@@ -145,24 +144,6 @@ function readOwnConfig(
   }
   const validated = Object.entries(environment).filter(([name]) => VALIDATED.test(name))
   return readConfig({ ...Object.fromEntries(validated), NODE_ENV: 'production' }, system)
-}
-
-/** A process with only some of these variables does not start, even if it never calls the provider. */
-function assertCompleteOAuth(
-  { external }: System,
-  service: Service,
-  { environment = {}, secrets = [] }: ServiceSettings,
-): void {
-  const isSet = (name: string): boolean => name in environment || secrets.includes(name)
-  for (const { name } of external) {
-    const variableOf = (part: string): string => `HOLDFAST_OAUTH_${part}_${toEnvName(name)}`
-    const required = ['URL', 'CLIENT_ID', 'CLIENT_SECRET'].map(variableOf)
-    const missing = required.filter((each) => !isSet(each))
-    if (missing.length > 0 && [...required, variableOf('SCOPE')].some(isSet))
-      throw invalidSettings(
-        `${service.name} would not start without ${missing.join(' and ')}. Set all OAuth variables of ${name} under \`services\`, for each service that calls it`,
-      )
-  }
 }
 
 function hasEvents({ contract, subscriptions }: Service): boolean {

@@ -134,7 +134,7 @@ export interface ServeOptions extends InstrumentListeners {
   /**
    * The credentials of external services, by name.
    *
-   * @defaultValue `HOLDFAST_CREDENTIALS_<NAME>` or `HOLDFAST_OAUTH_*_<NAME>`
+   * @defaultValue `HOLDFAST_CREDENTIALS_<NAME>`
    */
   readonly externalCredentials?: Readonly<Record<string, ExternalCredentials>>
   /**

@@ -2,7 +2,6 @@
  * The credentials that calls to an external service carry. They are configuration and not part of a
  * contract or an edge, which are printed and drawn in diagrams.
  */
-import type { Network } from '../base/world/index.ts'
 
 /** Fixed headers, such as `{ authorization: 'Bearer …' }`, or a function that obtains them. */
 export type ExternalCredentials = Readonly<Record<string, string>> | CredentialsSource
@@ -18,12 +17,8 @@ export type CredentialsSource = (
 
 /** What a `CredentialsSource` receives. */
 export interface CredentialsContext {
-  /** Aborts after `deadlineMs`. */
+  /** Aborts after the deadline of the edge that needs the credentials. */
   readonly signal: AbortSignal
-  /** The deadline of the edge that needs the credentials, in milliseconds. */
-  readonly deadlineMs: number
-  /** The caller's network, which the simulator replaces. */
-  readonly network: Pick<Network, 'send'>
 }
 
 /** The result of a `CredentialsSource`. */

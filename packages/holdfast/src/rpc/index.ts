@@ -13,7 +13,6 @@ export {
 } from './client/client.ts'
 export { decodeExternalRequest, matchExternalRoute } from './client/external/decode-request.ts'
 export { toCredentials } from './client/external/credentials.ts'
-export { oauthClientCredentials, type OAuthClientOptions } from './client/external/oauth.ts'
 export { withInternalOptions } from './client/internal-options.ts'
 export {
   type AttemptContext,

@@ -9,7 +9,6 @@ import { connect } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { contract, edge, query } from 'holdfast'
-import { oauthClientCredentials } from 'holdfast/node'
 import { type ClientOptions, createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
@@ -122,16 +121,6 @@ test('a tunnel hides the credentials from the proxy, and verifies the certificat
   assert.equal(await call(), 'Bearer hunter2 undefined')
   assert.ok(captured.includes(`Basic ${btoa('user:secret')}`))
   assert.doesNotMatch(captured, /hunter2/)
-})
-
-test('a client secret for a local token endpoint without TLS does not go to the proxy', async (t) => {
-  const [issuer, proxy] = [await listen(t, 'no token'), await listen(t, 'proxied')]
-  const client = { tokenUrl: `http://${issuer.host}/token`, clientId: 'id', clientSecret: 'secret' }
-  const credentials = { api: oauthClientCredentials(client) }
-
-  await callWith({ HTTP_PROXY: `http://${proxy.host}` }, 'http://127.0.0.1:1', { credentials })
-
-  assert.deepEqual([issuer.targets[0], proxy.targets], ['/token undefined', []])
 })
 
 test('a password in an address is rejected, and is not shown', async () => {

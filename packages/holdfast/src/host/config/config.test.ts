@@ -168,17 +168,18 @@ test('credentials in an external address are rejected instead of dropped', () =>
   )
 })
 
-test('OAuth variables must be complete, and an external address may have a path', () => {
-  const partial = {
-    HOLDFAST_OAUTH_URL_CARD_PROVIDER: 'https://cards.example/token',
-    HOLDFAST_OAUTH_CLIENT_SECRET_CARD_PROVIDER: 'hunter2',
-    HOLDFAST_URL_CARD_PROVIDER: 'https://cards.example/v2/',
-  }
-  assert.throws(() => readConfig(partial, shop), /need HOLDFAST_OAUTH_CLIENT_ID_CARD_PROVIDER/)
+test('the OAuth variables of version 0.3 are refused, so that no request lacks its credentials', () => {
+  const environment = { HOLDFAST_OAUTH_URL_CARD_PROVIDER: 'https://cards.example/token' }
 
-  const config = readConfig({ ...partial, HOLDFAST_OAUTH_CLIENT_ID_CARD_PROVIDER: 'id' }, shop)
+  assert.throws(() => readConfig(environment, shop), {
+    code: 'HF_CONFIG_INVALID',
+    detail: /^HOLDFAST_OAUTH_URL_CARD_PROVIDER is set, .*`externalCredentials`/,
+  })
+})
 
-  assert.equal(typeof config.credentials.get('cardProvider'), 'function')
+test('an external address may have a path', () => {
+  const config = readConfig({ HOLDFAST_URL_CARD_PROVIDER: 'https://cards.example/v2/' }, shop)
+
   const origins = ['https://cards.example/v2']
   assert.deepEqual(config.endpoints.get('cardProvider'), { kind: 'origins', origins })
 })

@@ -1,43 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import {
-  apiEdge,
-  recordingClient,
-  requestText,
-} from '../../../../../../test/support/external-service.ts'
+import { apiEdge, recordingClient } from '../../../../../../test/support/external-service.ts'
 import { json } from '../../../../../../test/support/scripted-server.ts'
 import type { CredentialsSource } from '../../../model/index.ts'
-import { oauthClientCredentials } from './oauth.ts'
-
-const oauth = { tokenUrl: 'https://issuer.example/token', clientId: 'id', clientSecret: 'hunter2' }
 
 /** A provider that accepts only the token that it issued last. Tokens last 100 seconds. */
-async function provider(source: CredentialsSource = oauthClientCredentials(oauth)) {
-  const state = { issued: 0, valid: '', rejectsAll: false, tokenStatus: 200 }
+async function provider(source?: CredentialsSource) {
+  const state = { issued: 0, valid: '', rejectsAll: false }
+  const issue: CredentialsSource = async () => {
+    state.valid = `t${(state.issued += 1)}`
+    return { headers: { authorization: `Bearer ${state.valid}` }, expiresInMs: 100_000 }
+  }
   const client = await recordingClient(
     ['api'],
     async (request) => {
-      if (request.path === '/token') {
-        state.valid = `t${(state.issued += 1)}`
-        const token = { access_token: state.valid, token_type: 'Bearer', expires_in: 100 }
-        const error = { error: 'invalid_client', error_description: 'hunter2' }
-        return json(state.tokenStatus, state.tokenStatus === 200 ? token : error)(request)
-      }
       const isValid =
         !state.rejectsAll && request.headers['authorization'] === `Bearer ${state.valid}`
       return json(isValid ? 200 : 401, { id: 'ch_1' })(request)
     },
-    {
-      // The in-memory network has no TLS, so the issuer is on the same host as the API.
-      credentials: {
-        api: async ({ network, ...context }) =>
-          source({
-            ...context,
-            network: { send: async (_, request) => network.send('http://api:1', request) },
-          }),
-      },
-    },
+    { credentials: { api: source ?? issue } },
   )
   const callMany = async (count: number): Promise<readonly string[]> => {
     const calls = Array.from({ length: count }, async () =>
@@ -48,13 +30,11 @@ async function provider(source: CredentialsSource = oauthClientCredentials(oauth
   return { ...client, state, callMany }
 }
 
-test('K1: concurrent calls share one token request', async () => {
-  const { callMany, state, sent } = await provider()
+test('K1: concurrent calls share one token', async () => {
+  const { callMany, state } = await provider()
 
   assert.deepEqual(await callMany(3), ['ok', 'ok', 'ok'])
   assert.equal(state.issued, 1)
-  assert.equal(requestText(sent[0]), 'POST /token grant_type=client_credentials')
-  assert.equal(sent[0]?.headers['authorization'], `Basic ${btoa('id:hunter2')}`)
 })
 
 test('K2: a token is reused, and renewed shortly before it expires', async () => {
@@ -66,7 +46,7 @@ test('K2: a token is reused, and renewed shortly before it expires', async () =>
   assert.equal(state.issued, 1)
   await world.advance(2_000)
   await callMany(1)
-  assert.deepEqual([state.issued, sent.length], [2, 5])
+  assert.deepEqual([state.issued, sent.length], [2, 3])
 })
 
 test('K3: after a 401, concurrent commands without a key share one renewal and succeed', async () => {
@@ -84,8 +64,8 @@ test('K3, K4: a provider that rejects every token causes one renewal', async () 
 
   assert.deepEqual([await callMany(1), await callMany(1)], [['failed'], ['failed']])
   assert.deepEqual(
-    sent.map(({ path }) => path),
-    ['/token', '/unkeyed', '/token', '/unkeyed', '/unkeyed'],
+    sent.map(({ headers }) => headers['authorization']),
+    ['Bearer t1', 'Bearer t2', 'Bearer t2'],
   )
 })
 
@@ -102,32 +82,26 @@ test('K1: a source that hangs fails the call without effect, and is invoked agai
 })
 
 test('K5: no error contains a secret', async () => {
-  const sources: readonly [CredentialsSource | undefined, RegExp][] = [
-    [undefined, /status 401 \(invalid_client\)/],
+  const sources: readonly [CredentialsSource, RegExp][] = [
     [() => Promise.reject(new TypeError('hunter2')), /threw TypeError/],
     [() => ({ headers: { authorization: 'hunter2\n' } }), /valid values/],
     [() => JSON.parse('{"headers":{"a":"hunter2"},"expiresInMs":"60000"}'), /valid values/],
   ]
   await Promise.all(
     sources.map(async ([source, reason]) => {
-      const { outcome, state, sent } = await provider(source)
-      state.tokenStatus = 401
+      const { outcome, sent } = await provider(source)
 
       const result = await outcome(apiEdge.unkeyed, {})
 
       assert.ok(result.kind === 'failed')
       assert.match(result.error.detail, reason)
       assert.doesNotMatch(inspect(result, { depth: 10 }), /hunter2/)
-      assert.ok(sent.every(({ path }) => path === '/token'))
+      assert.deepEqual(sent, [])
     }),
   )
 })
 
-test('a token URL without TLS and credentials for an unknown service are rejected', async () => {
-  assert.throws(
-    () => oauthClientCredentials({ ...oauth, tokenUrl: 'http://issuer.example' }),
-    /https/,
-  )
+test('credentials for an unknown service are rejected', async () => {
   await assert.rejects(
     recordingClient(['api'], undefined, { credentials: { apj: { a: 'b' } } }),
     /'apj'/,

@@ -142,7 +142,7 @@ async function invoke(
   const { signal } = controller
   const cancelTimer = world.timers.after(deadlineMs, () => controller.abort())
   try {
-    const result = Promise.resolve(source({ signal, deadlineMs, network: world.network }))
+    const result = Promise.resolve(source({ signal }))
     return await untilAborted(result, signal)
   } catch (error) {
     if (signal.aborted) throw unavailable(`there was no result within ${deadlineMs} ms`)
