@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, edge, system, topic } from 'holdfast'
 import { foreignService } from 'holdfast/auth'
-import { readConfig } from 'holdfast/internal'
+import { generateRedisPermissions, readConfig } from 'holdfast/internal'
 import { z } from 'zod'
 import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import { listWorkloads } from '../../../packages/dev/src/deploy/workloads.ts'
@@ -16,7 +16,6 @@ import {
 } from '../../../packages/dev/src/map/index.ts'
 import { buildDiagram } from '../../../packages/dev/src/map/render/diagram.ts'
 import { listTopics } from '../../../packages/holdfast/src/adapters/kafka/topics.ts'
-import { listBrokerUsers } from '../../../packages/holdfast/src/events/index.ts'
 import { ledger, ledgerService, legacy, legacyService, mixed } from './system.ts'
 
 const language = 'Go'
@@ -97,6 +96,6 @@ test('a deployment needs its address and admits it, but has no workload or queue
     [workload?.secrets, workload?.callers, workload?.callees],
     [['HOLDFAST_URL_LEGACY'], ['legacy'], []],
   )
-  assert.deepEqual(listBrokerUsers(mixed)[0]?.produces, [])
+  assert.doesNotMatch(generateRedisPermissions(mixed), /ledger>legacy/)
   assert.deepEqual(listTopics(mixed, ledgerService, 'p'), [])
 })
