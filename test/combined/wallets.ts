@@ -207,7 +207,7 @@ export function declareWallets(release: Release): Service {
         )
         emit.deposited(data)
         const reminder = { ...data, tenant: requirePrincipal(principal).tenant }
-        emit.reminded(reminder, { delay: '2s', cancelId: data.id })
+        emit.reminded(reminder, { delay: '2s' })
         await jobs.enqueue(receipt, reminder)
       },
       async payOut({ tx, workflows, principal, input }) {

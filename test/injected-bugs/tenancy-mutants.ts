@@ -109,12 +109,6 @@ export const tenancyMutants: readonly Mutant[] = [
     },
   },
   {
-    number: 'M47',
-    description: 'all tenants share their cancel IDs',
-    patches: [patch('execution/outbox/emit-buffer.ts', 'currentPrincipal()?.tenant', 'undefined')],
-    killedBy: { file: TENANTS, test: "a user cannot cancel another tenant's delayed event" },
-  },
-  {
     number: 'M48',
     description: "a slash in a tenant's name is not escaped in a stored ID",
     patches: [patch('execution/auth/tenant-id.ts', '/[%/]/g', '/%/g')],

@@ -16,11 +16,11 @@ import {
   sleep,
   uuid,
 } from '../../packages/holdfast/src/base/world/index.ts'
-import {
-  type OutboxChange,
-  createEmitter,
-} from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
+import { createEmitter } from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
+import type {
+  PendingEvent,
+  ServiceContext,
+} from '../../packages/holdfast/src/execution/context/index.ts'
 import { type Payload, writers } from './system.ts'
 
 export interface WriterOptions {
@@ -87,7 +87,7 @@ async function writeEvents(
   tx: SqlExecutor,
   payloads: readonly Payload[],
   options: WriterOptions,
-): Promise<readonly OutboxChange[]> {
+): Promise<readonly PendingEvent[]> {
   const emitter = createEmitter(writers)
   if (options.savepoints) {
     await tx.query('insert into effort values (1)')

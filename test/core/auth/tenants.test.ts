@@ -1,5 +1,5 @@
 /**
- * Tests principals and tenants in workflows, cancelable events, schedules, leaders and brokers.
+ * Tests principals and tenants in workflows, schedules, leaders and brokers.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -132,18 +132,6 @@ test('`holdfast.in` takes a principal, and stores only what the schema keeps', a
       code: 'HF_WORKFLOW_INVALID',
     },
   )
-})
-
-test("a user cannot cancel another tenant's delayed event", async () => {
-  await using shop = await startTenants()
-  for (const user of ['ada@acme', 'eve@evil'])
-    await shop.as(user, ({ emit }) => emit.noted({ id: 'o1' }, { delay: '1h', cancelId: 'c' }))
-  const cancel = async (user: string | undefined, id = 'c') =>
-    shop.as(user, ({ emit }) => emit.noted.cancel(id))
-
-  assert.deepEqual([await cancel(undefined), await cancel(undefined, '@acme/c')], [0, 0])
-  assert.deepEqual([await cancel('eve@evil'), await cancel('eve@evil')], [1, 0])
-  assert.equal(await cancel('ben@acme'), 1)
 })
 
 test('schedules and leaders see no rows, and reach each tenant by calling with a principal', async () => {

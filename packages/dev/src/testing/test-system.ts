@@ -104,7 +104,7 @@ export interface TestSystem extends AsyncDisposable, Holdfast {
   readonly sql: ReadSql
   /**
    * Returns the payloads of the committed events of one type since the last reset, in order. They
-   * include delayed and canceled events, and events without a subscriber.
+   * include delayed events and events without a subscriber.
    */
   events<P extends Schema>(event: NamedOperation<Event<P>>): OutputOf<P>[]
   /**

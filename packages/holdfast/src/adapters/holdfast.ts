@@ -70,8 +70,6 @@ export interface EventWriter {
     payload: NoInfer<EmitPayload<E>>,
     options?: EventOptions,
   ): Promise<Emitted>
-  /** Cancels a service's delayed events with this `cancelId` and returns how many, like `emit.<event>.cancel` in a handler. */
-  cancel(event: NamedOperation<Event>, cancelId: string): Promise<number>
 }
 
 /**
@@ -315,10 +313,11 @@ function assertMayCommit(): void {
 }
 
 /** The function of an outbox for one event. */
-interface EventOutbox {
-  (executor: Executor, payload: unknown, options?: EventOptions): Promise<Emitted>
-  cancel(executor: Executor, cancelId: string): Promise<number>
-}
+type EventOutbox = (
+  executor: Executor,
+  payload: unknown,
+  options?: EventOptions,
+) => Promise<Emitted>
 
 /** The outboxes of a system's services. They are kept, because each tracks the size of its backlog. */
 class Outboxes {
@@ -361,23 +360,12 @@ class Outboxes {
       write.afterCommit()
       return { dropped: write.dropped }
     }
-    const use = async <T>(
-      event: NamedOperation<Event>,
-      work: (outbox: EventOutbox, executor: Executor) => Promise<T>,
-    ): Promise<T> => {
+    return async (event, payload, options) => {
+      if (this.#shared !== undefined && !this.#isInSystem(event))
+        return emitShared(event, payload, options, this.#shared)
       const outbox = this.#find(event)
-      return run({ service: event.contract }, (executor) => work(outbox, executor))
+      return run({ service: event.contract }, (executor) => outbox(executor, payload, options))
     }
-    return Object.assign(
-      (event: NamedOperation<Event>, payload: unknown, options?: EventOptions) =>
-        this.#shared === undefined || this.#isInSystem(event)
-          ? use(event, (outbox, executor) => outbox(executor, payload, options))
-          : emitShared(event, payload, options, this.#shared),
-      {
-        cancel: (event: NamedOperation<Event>, cancelId: string) =>
-          use(event, (outbox, executor) => outbox.cancel(executor, cancelId)),
-      },
-    )
   }
 
   #isInSystem(event: NamedOperation<Event>): boolean {

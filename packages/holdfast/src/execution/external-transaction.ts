@@ -12,7 +12,7 @@
  *   T3. This module never begins, commits or rolls back a transaction.
  *   T4. Backlog limits apply as they do to a handler's events (`backlog.ts`). The backlog is
  *       measured in the caller's transaction about once per second. An emitted event counts until
- *       the next measurement, even if the caller does not commit. So does a cancellation.
+ *       the next measurement, even if the caller does not commit.
  *   T5. If a key is canceled before its work runs, the work never runs. Canceling a key does not
  *       affect completed work.
  *   T6. Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did not record
@@ -41,24 +41,17 @@ import { reportUnawaitableEvents } from './receipts.ts'
 import type { LogSink, Tracer } from '../telemetry/index.ts'
 import type { World } from '../base/world/index.ts'
 import { capture } from '../model/serialization/index.ts'
-import {
-  BacklogGauge,
-  createEmitter,
-  OUTBOX_CHANNEL,
-  prepareOutboxWrite,
-  writeEvents,
-} from './outbox/index.ts'
+import { BacklogGauge, createEmitter, OUTBOX_CHANNEL, writeEvents } from './outbox/index.ts'
 
 /**
  * Has one function for each event that the contract declares, such as `outbox.placed(executor,
  * order)`.
  */
 export type Outbox<C extends Contract> = {
-  readonly [K in keyof Emit<C>]: {
-    (executor: SqlExecutor, ...emitted: Parameters<Emit<C>[K]>): Promise<Emitted>
-    /** Cancels delayed events and returns how many, like `emit.<event>.cancel` in a handler. */
-    cancel(executor: SqlExecutor, cancelId: string): Promise<number>
-  }
+  readonly [K in keyof Emit<C>]: (
+    executor: SqlExecutor,
+    ...emitted: Parameters<Emit<C>[K]>
+  ) => Promise<Emitted>
 }
 
 /** Describes the result of emitting an event. */
@@ -125,7 +118,7 @@ export function outboxOf<C extends Contract>(
     (event: string) =>
     async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
       const executor = new Producer(tx, { service: name }, OUTBOX_CHANNEL)
-      const emitted = createEmitter(contract, undefined, service.streams)
+      const emitted = createEmitter(contract, service.streams)
       emitted.emit[event]?.(payload, options)
       const pendingEvents = await emitted.collect()
       reportUnawaitableEvents(serviceContext, pendingEvents, 'Your own transaction')
@@ -134,18 +127,9 @@ export function outboxOf<C extends Contract>(
       flushed.afterCommit()
       return { dropped: flushed.dropped }
     }
-  const cancel =
-    (event: string) =>
-    async (executor: SqlExecutor, cancelId: string): Promise<number> => {
-      const emitted = createEmitter(contract, inFrameworkSchema(executor, { service: name }))
-      const count = (await emitted.emit[event]?.cancel(cancelId)) ?? 0
-      prepareOutboxWrite(serviceContext, await emitted.collect()).afterCommit()
-      return count
-    }
-  const member = (event: string): object => Object.assign(emit(event), { cancel: cancel(event) })
   const events = Object.keys(operations).filter((each) => operations[each]?.kind === 'event')
   // Object.fromEntries loses the type of each key. The keys are exactly the contract's events.
-  return Object.fromEntries(events.map((each) => [each, member(each)])) as unknown as Outbox<C>
+  return Object.fromEntries(events.map((each) => [each, emit(each)])) as unknown as Outbox<C>
 }
 
 /** Describes the result of `runOnce`. */

@@ -4,21 +4,20 @@
 import { readerSuffix, toPlaceholder } from '../db/positions/index.ts'
 import { awaitsEvents, type EventEdge, type System } from '../model/index.ts'
 import { createLogger, type LogSource } from '../telemetry/index.ts'
-import type { ServiceContext } from './context/index.ts'
+import type { PendingEvent, ServiceContext } from './context/index.ts'
 import { inboxId } from './inbox-id.ts'
-import { createEventId, type OutboxChange } from './outbox/index.ts'
+import { createEventId } from './outbox/index.ts'
 
 /** Returns the receipts, and the events with the IDs that these name. */
 export function issueReceipts(
   { service, system, world }: ServiceContext,
-  changes: readonly OutboxChange[],
-): { readonly events: readonly OutboxChange[]; readonly receipts: readonly string[] } {
+  emitted: readonly PendingEvent[],
+): { readonly events: readonly PendingEvent[]; readonly receipts: readonly string[] } {
   const awaited = awaitedEdgesOf(system)
-  if (awaited.length === 0) return { events: changes, receipts: [] }
+  if (awaited.length === 0) return { events: emitted, receipts: [] }
   const issued = new Map<string, string>()
-  const events = changes.map((change) => {
-    if ('removedFrom' in change) return change
-    const { event, key, stored, due } = change
+  const events = emitted.map((pending) => {
+    const { event, key, stored, due } = pending
     // Every event gets its timestamp here, so that the timestamps keep the order of emission.
     const identity = stored ?? createEventId(world)
     for (const edge of due === undefined ? awaited : []) {
@@ -30,7 +29,7 @@ export function issueReceipts(
         receiptOf(edge, identity.id),
       )
     }
-    return { ...change, identity }
+    return { ...pending, identity }
   })
   return { events, receipts: [...issued.values()] }
 }
@@ -52,14 +51,14 @@ const reported = new WeakMap<System, Set<string>>()
 /** Warns once about each awaited event of a subscription or an application's transaction, for which no caller gets a receipt. */
 export function reportUnawaitableEvents(
   context: LogSource & Pick<ServiceContext, 'system'>,
-  changes: readonly OutboxChange[],
+  emitted: readonly PendingEvent[],
   emitter: 'A subscription' | 'Your own transaction' = 'A subscription',
 ): void {
   const { service, system } = context
-  for (const { source, target, events } of changes.length === 0 ? [] : awaitedEdgesOf(system))
-    for (const change of source === service.name ? changes : []) {
-      if ('removedFrom' in change || !events.includes(change.event)) continue
-      const message = `${emitter} emits ${source}.${change.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
+  for (const { source, target, events } of emitted.length === 0 ? [] : awaitedEdgesOf(system))
+    for (const pending of source === service.name ? emitted : []) {
+      if (!events.includes(pending.event)) continue
+      const message = `${emitter} emits ${source}.${pending.event}, and the read-your-writes queries of ${target} cannot wait for that. If users must see its effect at once, let ${target} subscribe to the event of their command`
       const known = reported.get(system) ?? new Set()
       if (!known.has(message)) createLogger(context).warn(message)
       reported.set(system, known.add(message))

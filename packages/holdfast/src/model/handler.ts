@@ -64,17 +64,10 @@ export type Refuse<R extends Refusals> = {
 
 /** One function for each event that the contract declares, as in `emit.placed(order)`. */
 export type Emit<C extends Contract> = {
-  readonly [K in keyof OfKind<C, 'event'>]: {
-    (payload: EmitPayload<OfKind<C, 'event'>[K]>, options?: EmitOptions): void
-    /**
-     * Cancels this tenant's delayed events of this type that have this `cancelId`, and returns how
-     * many there were. If the transaction commits, no subscriber ever receives those. The result is
-     * 0 if delivery has begun, or if there is no such event.
-     *
-     * @throws HF_EVENT_INVALID (effect none) unless `cancelId` has 1 to 255 characters.
-     */
-    cancel(cancelId: string): Promise<number>
-  }
+  readonly [K in keyof OfKind<C, 'event'>]: (
+    payload: EmitPayload<OfKind<C, 'event'>[K]>,
+    options?: EmitOptions,
+  ) => void
 }
 
 /**
@@ -85,11 +78,9 @@ export type Emit<C extends Contract> = {
 export interface EmitOptions {
   /** A delay from the commit, or a `Date`, by the database's clock. A time in the past means immediately. */
   readonly delay: Delay
-  /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
-  readonly cancelId?: string
 }
 
-/** The options of `emit(event, payload)`. Only the events of a service can have a `cancelId`. */
+/** The options of `emit(event, payload)`. */
 export interface EventOptions extends Partial<EmitOptions> {
   /**
    * The tenant, of 1 to 255 characters. Tenants take turns when events are late, and the work that a handler starts

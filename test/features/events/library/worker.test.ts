@@ -64,10 +64,6 @@ describe('subscriptions of workers', { concurrency: true }, () => {
     await app.transact('commit', (tx) =>
       assert.rejects(early.in(tx).emit(orders.shipped, order(2)), refused),
     )
-    await assert.rejects(
-      early.emit(orders.placed, order(3), { delay: '1h', cancelId: 'x' }),
-      /cancelId/,
-    )
 
     const ship = job({
       name: 'ship',

@@ -128,7 +128,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
     await eventually(async () => (await rig.received(busy)).length === 4)
     assert.deepEqual(await rig.received(busy), [1, 2, 3, 4])
     assert.deepEqual(await rig.column('a', 'select id from hf.outbox'), [])
-    assert.equal(await rig.call('forget', { owner: sleeper }), 1)
+    assert.equal((await rig.column('b', 'select id from hf.outbox where due_at > now()')).length, 1)
     assert.equal((await rig.column('b', sleeping)).length, 1)
     await rig.script(
       'b',

@@ -115,7 +115,7 @@ test('no table of the application is read while requests are paused', async () =
   const texts = paused.match(/"text":"(?:[^"\\]|\\.)*"/g) ?? []
   assert.ok(texts.length > 10)
   assert.doesNotMatch(texts.join(), /\b(wallets|entries|sha256)\b/)
-  assert.equal(await rig.call('forget', { owner: rig.ownerIn(1) }), 1)
+  assert.equal((await rig.column('b', 'select id from hf.outbox where due_at > now()')).length, 1)
 })
 
 test('a transaction that is open at the cut-over is included', async () => {

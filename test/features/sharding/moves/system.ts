@@ -26,7 +26,6 @@ const wallets = contract('wallets', {
   deposit: command({ input: Deposit, output: z.number(), idempotencyKey: 'from-caller' }),
   balance: query({ input: Owner, output: z.number() }),
   remind: command({ input: Owner }),
-  forget: command({ input: Owner, output: z.number() }),
   scheduleBonus: command({ input: Owner }),
   deposited: event({
     payload: Owner.extend({ balance: z.number() }),
@@ -83,7 +82,6 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
       deposit: byOwner,
       balance: byOwner,
       remind: byOwner,
-      forget: byOwner,
       scheduleBonus: byOwner,
     },
     handlers: {
@@ -103,8 +101,7 @@ export function declareWallets(shards: readonly string[], tables: readonly strin
         return (await tx.query<{ balance: number }>(text, [input.owner])).rows[0]?.balance ?? 0
       },
       remind: ({ input: { owner }, emit }) =>
-        emit.deposited({ owner, balance: -1 }, { delay: '1h', cancelId: owner }),
-      forget: ({ input, emit }) => emit.deposited.cancel(input.owner),
+        emit.deposited({ owner, balance: -1 }, { delay: '1h' }),
       scheduleBonus: async ({ input, workflows }) => void (await workflows.start(bonus, input)),
     },
   })

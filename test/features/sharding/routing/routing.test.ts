@@ -111,11 +111,10 @@ describe('a sharded service', () => {
     await assert.rejects(call(carts.all, { isFiltered: false }), { code: 'HF_HANDLER_FAILED' })
   })
 
-  test('only the new owner continues workflows, delivers events, cancels them and answers operators', async () => {
+  test('only the new owner continues workflows, delivers events and answers operators', async () => {
     await using rig = await Rig.create()
     const { call, host } = await rig.start()
     await call(carts.checkout, { customer: onA, note: 'order' })
-    await call(carts.announce, { customer: onA, note: 'canceled', delayMs: HOUR_MS })
     await call(carts.announce, { customer: onA, note: 'due', delayMs: HOUR_MS })
     await rig.waitForNotes('a', onA, ['reserved'])
     const source = rig.database('a')
@@ -135,7 +134,6 @@ describe('a sharded service', () => {
     await source.query(`update hf.job set wake_at = now(), status = 'ready'`)
     await source.query(`update hf.outbox set due_at = now()`)
     const old = await readOld()
-    assert.equal(await call(carts.recall, { customer: onA, note: 'canceled' }), 1)
     await rig.database('b').query(`update hf.outbox set due_at = now()`)
     // These make the relay and the job worker of the old owner look at their tables.
     await call(carts.checkout, { customer: customerIn(2), note: 'later' })
@@ -223,9 +221,35 @@ describe('a sharded service', () => {
     await call(carts.remove, undone, { idempotencyKey: 'undone' })
     await call(carts.pay, { customer: onB, note: 'order' })
 
-    assert.equal(await call(carts.recall, { customer: onB, note: 'pending' }), 1)
+    const delayed = await rig.database('b').query('select from hf.outbox where due_at > now()')
+    assert.equal(delayed.rowCount, 1)
     await rig.waitForNotes('b', onB, ['kept', 'removed undone', 'reserved', 'shipped', 'undone'])
     await assert.rejects(rig.start({ a: 'a' }, unsharded), /is not declared as sharded/)
+  })
+
+  test('an event that version 0.3 could still cancel prevents a start on any shard, and is not lost', async () => {
+    await using rig = await Rig.create()
+    const before = await rig.start()
+    await before.call(carts.announce, { customer: onB, note: 'reminder', delayMs: HOUR_MS })
+    await before.drain()
+    const shard = rig.database('b')
+    await shard.query(
+      `update hf.outbox set due_at = now(), headers = headers || '{"cancelable": true}'`,
+    )
+    await shard.query(
+      `insert into hf.cancelable_event (id, event, cancel_id, due_at, bucket)
+       select id, 'announced', 'c', due_at, bucket from hf.outbox`,
+    )
+
+    await assert.rejects(rig.start(), {
+      code: 'HF_MIGRATION_INCOMPATIBLE',
+      detail: /'announced' has a `cancelId`/,
+      fix: /`delete from hf\w*\.cancelable_event`/,
+    })
+
+    await shard.query('delete from hf.cancelable_event')
+    await rig.start()
+    await rig.waitForNotes('b', onB, ['reminder'])
   })
 
   test('U1: events that arrived before the service was sharded follow their run, whenever it starts', async () => {

@@ -11,7 +11,6 @@
  *       rate of writes.
  */
 import { purgeQuotas } from '../../db/index.ts'
-import { purgeCancelable } from '../../execution/outbox/index.ts'
 import { randomInteger } from '../../base/world/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
@@ -90,9 +89,6 @@ export class Maintenance {
   async #purgeExpiredRows(): Promise<void> {
     const { database, service, world } = this.#serviceContext
     if (service.quota?.scope === 'global') await purgeQuotas(database)
-    for (let count = 0; count < RANGES_PER_ROUND_MAX; count += 1) {
-      if (this.#loop.isStopping || !(await purgeCancelable(database))) break
-    }
     const rangeCount = await countInboxRanges(database)
     let unproductive = 0
     for (let count = 0; count < rangeCount && unproductive < RANGES_PER_ROUND_MAX; count += 1) {

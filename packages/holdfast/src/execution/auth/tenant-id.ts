@@ -1,5 +1,5 @@
 /**
- * Gives each tenant its own IDs of workflow runs and its own cancel IDs, by storing them as `@<tenant>/<id>`.
+ * Gives each tenant its own IDs of workflow runs, by storing them as `@<tenant>/<id>`.
  *
  * Invariants:
  *   N1. Two stored IDs are equal only if their tenants and their IDs are equal.

@@ -7,10 +7,7 @@ import type { Trace } from '../../telemetry/index.ts'
  * The time of a delayed delivery: milliseconds after the row is written, or milliseconds since the
  * Unix epoch.
  */
-export type DeliveryTime = ({ readonly afterMs: number } | { readonly atMs: number }) & {
-  /** The ID by which the event can be canceled until it is delivered. */
-  readonly cancelId?: string
-}
+export type DeliveryTime = { readonly afterMs: number } | { readonly atMs: number }
 
 /** A validated event that has not been written to the outbox yet. */
 export interface PendingEvent {
@@ -48,7 +45,5 @@ export interface PendingEvent {
 
 /** An event that was emitted in this transaction. Its validation may still be in progress. */
 export interface BufferedEvent {
-  readonly name: string
-  readonly cancelId?: string | undefined
   readonly resolve: () => PendingEvent | Promise<PendingEvent>
 }

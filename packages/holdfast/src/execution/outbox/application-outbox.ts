@@ -48,9 +48,7 @@ export function captureEvent(
   emitter.emit[event.name]?.(payload, delay === undefined ? undefined : { delay })
   const owner = tenant === undefined ? {} : { tenant, account: tenant }
   const resolve = async (): Promise<readonly PendingEvent[]> =>
-    (await emitter.collect()).flatMap((each) =>
-      'removedFrom' in each ? [] : { ...each, ...owner, contract: event.contract },
-    )
+    (await emitter.collect()).map((each) => ({ ...each, ...owner, contract: event.contract }))
   return { event, resolve }
 }
 
@@ -61,8 +59,6 @@ function findProblem(
 ): string | undefined {
   if (event?.kind !== 'event' || event.contract === undefined || event.topic !== undefined)
     return 'the first argument must be an event of a contract, such as `orders.placed`'
-  if (options.cancelId !== undefined)
-    return 'only the events of a service can have a `cancelId`. Enqueue a delayed job instead'
   const { tenant } = options
   if (tenant !== undefined) {
     if (typeof tenant !== 'string' || tenant === '' || tenant.length > TENANT_LENGTH_MAX)
@@ -72,7 +68,7 @@ function findProblem(
     const problem = unstorable(tenant)
     if (problem !== undefined) return `\`tenant\` ${problem}`
   }
-  return describeUnknownOption(options, ['delay', 'tenant', 'cancelId'])
+  return describeUnknownOption(options, ['delay', 'tenant'])
 }
 
 /** What is known about the events of one contract. */

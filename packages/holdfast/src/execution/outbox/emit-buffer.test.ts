@@ -8,8 +8,8 @@ test('emit rejects an unknown option and lists the valid ones', () => {
   const { emit } = createEmitter(contract('shop', { sold: event({ payload: z.object({}) }) }))
 
   // The cast simulates a caller written in plain JavaScript.
-  assert.throws(() => emit['sold']?.({}, { after: '1s' } as never), {
+  assert.throws(() => emit['sold']?.({}, { delay: '1s', cancelId: 'x' } as never), {
     code: 'HF_EVENT_INVALID',
-    message: /unknown option 'after'. Valid options: delay, cancelId/,
+    message: /unknown option 'cancelId'. Valid options: delay/,
   })
 })

@@ -10,11 +10,10 @@ import {
   type EmitOptions,
   type Event,
   type NamedOperation,
-  type SqlExecutor,
   type Stream,
 } from '../../model/index.ts'
-import { accountNameOf, currentContext, currentPrincipal } from '../../telemetry/index.ts'
-import { encodePrincipal, qualifyId } from '../auth/index.ts'
+import { accountNameOf, currentContext } from '../../telemetry/index.ts'
+import { encodePrincipal } from '../auth/index.ts'
 import {
   unstorable,
   jsonOf,
@@ -22,21 +21,9 @@ import {
   serializeWork,
 } from '../../model/serialization/index.ts'
 import type { BufferedEvent, DeliveryTime, PendingEvent } from '../context/index.ts'
-import { cancelStored } from './cancellation.ts'
-
-/** The outbox rows that a cancellation has deleted, as the edge of each row. */
-export interface RemovedRows {
-  readonly removedFrom: readonly string[]
-}
-
-/** Something that a handler did to the outbox, which counts once its transaction commits. */
-export type OutboxChange = PendingEvent | RemovedRows
 
 /** The run-time form of one member of `Emit`. */
-interface EmitFunction {
-  (payload: unknown, options?: EmitOptions): void
-  cancel(cancelId: string): Promise<number>
-}
+type EmitFunction = (payload: unknown, options?: EmitOptions) => void
 
 /** The `emit` object of one handler invocation, together with its buffer. */
 export interface Emitter {
@@ -54,15 +41,15 @@ export interface Emitter {
    * @throws HF_EVENT_INVALID (effect none) if the transaction would have too many events.
    */
   addAll(events: readonly BufferedEvent[]): void
-  /** Returns a function that undoes all later emissions and cancellations. */
+  /** Returns a function that undoes all later emissions. */
   mark(): () => void
   /**
    * Closes the emitter and returns the validated events with their ordering keys, in the order of
-   * emission, followed by the rows that cancellations removed.
+   * emission.
    *
    * @throws HF_EVENT_INVALID (effect none) if a payload fails an asynchronous schema.
    */
-  collect(): Promise<readonly OutboxChange[]>
+  collect(): Promise<readonly PendingEvent[]>
 }
 
 /**
@@ -71,21 +58,10 @@ export interface Emitter {
  */
 export const EVENTS_PER_TRANSACTION_MAX = 1_000
 
-/** The maximum length of a `cancelId`, which keeps it within the size of an index entry. */
-const CANCEL_ID_LENGTH_MAX = 255
-
-/**
- * Creates the emitter for one handler invocation. Only `cancel` uses the transaction `tx`. Calling
- * `emit` after `collect` is a bug and throws.
- */
-export function createEmitter(
-  contract: Contract,
-  tx?: SqlExecutor,
-  streams: readonly Stream[] = [],
-): Emitter {
+/** Creates the emitter for one handler invocation. Calling `emit` after `collect` is a bug and throws. */
+export function createEmitter(contract: Contract, streams: readonly Stream[] = []): Emitter {
   const { name: service, operations } = contract['~contract']
-  let emitted: BufferedEvent[] = []
-  const removals: Promise<RemovedRows>[] = []
+  const emitted: BufferedEvent[] = []
   let isOpen = true
   const addAll = (events: readonly BufferedEvent[]): void => {
     if (emitted.length + events.length > EVENTS_PER_TRANSACTION_MAX) {
@@ -100,44 +76,25 @@ export function createEmitter(
     assertNotInStream(streams, event)
     addAll([bufferEvent(event, payload, options && parseDeliveryTime(options))])
   }
-  const cancel = (name: string, id: string): Promise<number> => {
-    assert(isOpen && tx !== undefined, `${service}.${name} must be canceled in a transaction`)
-    const cancelId = toStoredCancelId(id)
-    const kept = emitted.filter((each) => each.name !== name || each.cancelId !== cancelId)
-    const unwritten = emitted.length - kept.length
-    emitted = kept
-    const stored = cancelStored(tx, name, cancelId)
-    // The transaction reports a failed statement, also if the handler does not await it.
-    const total = stored.then(({ count }) => count + unwritten)
-    total.catch(() => {})
-    removals.push(stored.then(({ edges }) => ({ removedFrom: edges })).catch(() => NO_ROWS))
-    return total
-  }
   const emit: Record<string, EmitFunction> = {}
   for (const event of Object.values(operations)) {
-    if (event.kind !== 'event') continue
-    const emitEvent = (payload: unknown, options?: EmitOptions): void =>
-      append(event, payload, options)
-    emitEvent.cancel = (cancelId: string): Promise<number> => cancel(event.name, cancelId)
-    emit[event.name] = emitEvent
+    if (event.kind === 'event')
+      emit[event.name] = (payload, options) => append(event, payload, options)
   }
-  const collect = async (): Promise<readonly OutboxChange[]> => {
+  const collect = async (): Promise<readonly PendingEvent[]> => {
     isOpen = false
-    if (emitted.length + removals.length === 0) return []
+    if (emitted.length === 0) return []
     const { trace, principal } = currentContext() ?? {}
     const origin =
       principal === undefined
         ? { trace }
         : { trace, principal: encodePrincipal(principal), account: accountNameOf(principal) }
     const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
-    return Promise.all([...events, ...removals])
+    return Promise.all(events)
   }
   const mark = (): (() => void) => {
-    const [before, { length }] = [[...emitted], removals]
-    return () => {
-      emitted = [...before]
-      removals.length = length
-    }
+    const { length } = emitted
+    return () => void emitted.splice(length)
   }
   return { emit, addAll, mark, collect }
 }
@@ -168,50 +125,31 @@ export function prepareEvent(
   return bufferEvent(event, payload, undefined).resolve()
 }
 
-const NO_ROWS: RemovedRows = { removedFrom: [] }
-
 function bufferEvent(
   event: NamedOperation<Event>,
   payload: unknown,
   due: DeliveryTime | undefined,
 ): BufferedEvent {
-  const { name } = event
-  const cancelId = due?.cancelId
   const result = serializeWork(event.payload, payload, 'event')
   // The result is checked in `collect`, so that no rejection is left unhandled if the handler
   // throws first.
   if (result instanceof Promise)
-    return { name, cancelId, resolve: async () => createPendingEvent(event, await result, due) }
+    return { resolve: async () => createPendingEvent(event, await result, due) }
   const pendingEvent = createPendingEvent(event, result, due)
-  return { name, cancelId, resolve: () => pendingEvent }
+  return { resolve: () => pendingEvent }
 }
 
 function parseDeliveryTime(options: EmitOptions): DeliveryTime {
   const problem =
-    describeUnknownOption(options, ['delay', 'cancelId']) ??
+    describeUnknownOption(options, ['delay']) ??
     ('delay' in options ? undefined : 'the options must have a `delay`')
   if (problem !== undefined)
     throw new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${problem}` })
-  const cancelable = 'cancelId' in options ? { cancelId: toStoredCancelId(options.cancelId) } : {}
   const { inMs, atMs } = toDueTime(
     options.delay,
     (detail) => new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${detail}` }),
   )
-  return atMs === undefined ? { afterMs: inMs, ...cancelable } : { atMs, ...cancelable }
-}
-
-/** Checks a cancel ID, and qualifies it with the current tenant. */
-function toStoredCancelId(cancelId: unknown): string {
-  if (typeof cancelId !== 'string') {
-    const detail = `\`cancelId\` has the type ${typeof cancelId}, but it must be a string`
-    throw new HoldfastError('HF_EVENT_INVALID', { detail })
-  }
-  const problem =
-    cancelId.length === 0 || cancelId.length > CANCEL_ID_LENGTH_MAX
-      ? `has ${cancelId.length} characters, but it must have 1 to ${CANCEL_ID_LENGTH_MAX}`
-      : unstorable(cancelId)
-  if (problem === undefined) return qualifyId(currentPrincipal()?.tenant, cancelId)
-  throw new UnstorableEventError('HF_EVENT_INVALID', { detail: `\`cancelId\` ${problem}` })
+  return atMs === undefined ? { afterMs: inMs } : { atMs }
 }
 
 /**

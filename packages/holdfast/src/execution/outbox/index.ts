@@ -3,14 +3,8 @@
  * the relay, and stores those that wait on the work queue.
  */
 export { adjustBacklog, BacklogGauge, backlogOf } from './backlog.ts'
-export { purgeCancelable } from './cancellation.ts'
-export {
-  type Emitter,
-  type OutboxChange,
-  createEmitter,
-  prepareEvent,
-  UnstorableEventError,
-} from './emit-buffer.ts'
+export { verifyNoCancelableEvents } from './cancelable-check.ts'
+export { type Emitter, createEmitter, prepareEvent, UnstorableEventError } from './emit-buffer.ts'
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
 export { LowWatermarks, watermarksOf } from './low-watermark.ts'
 export { OUTBOX_CHANNEL, selectNextDue } from './next-due.ts'

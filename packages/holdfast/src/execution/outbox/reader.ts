@@ -22,7 +22,6 @@ import {
   type Statement,
   withoutIndex,
 } from '../../db/index.ts'
-import { claimForDelivery } from './cancellation.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,
@@ -116,12 +115,11 @@ export async function deleteAndFetch(
     return deleteAndFetch(database, { edge, partitions }, { limit, delivered: [] })
   const fetched = rows.filter(({ seq }) => seq !== null)
   const isComplete = fetched.length < limit && totalBytes(fetched) < FETCH_BYTES_MAX
-  // Return only messages that can no longer be taken back: wait until they would survive a failover, and then
-  // claim those that could still be canceled.
+  // Return only messages that would survive a failover.
   const mustWait = (isReplicated || database.verifyQuorum !== undefined) && fetched.length > 0
   if (database.awaitCommits !== undefined && fetched.length > 0) await database.awaitCommits()
   const durable = mustWait ? await keepReplicated(database, edge, fetched) : fetched
-  return { messages: await claimForDelivery(database, durable), isComplete }
+  return { messages: durable, isComplete }
 }
 
 /**

@@ -4,8 +4,6 @@
 
 /** The metadata that is stored with a payload, in the `headers` column. */
 export interface OutboxHeaders {
-  /** Set if the event must be claimed before it is sent (`cancellation.ts`). */
-  readonly cancelable?: true
   /** The event type, such as `orders.placed`. */
   readonly event: string
   readonly traceparent: string

@@ -13,7 +13,7 @@ export const SHARD_SIMULATOR_SQL = {
       )
       .join(', ')} from hf.shard_bucket`,
   /** One row for each event that a cut-over holds back. */
-  selectHeldEvents: 'select from hf.move_outbox union all select from hf.move_cancelable_event',
+  selectHeldEvents: 'select from hf.move_outbox',
   selectUnfinishedMoves: 'select id from hf.move where finished_at is null',
   selectRoutes: 'select bucket::int, shard from hf.shard_route',
   /** Makes the directory name the shard `$1` for every bucket. */

@@ -33,7 +33,6 @@ export const carts = contract('carts', {
     input: Note.extend({ delayMs: z.int().default(0) }),
     idempotencyKey: 'from-caller',
   }),
-  recall: command({ input: Note, output: z.int(), idempotencyKey: 'from-caller' }),
   broadcast: command({
     input: z.object({ from: z.string(), to: z.array(z.string()) }),
     idempotencyKey: 'from-caller',
@@ -95,7 +94,6 @@ export const cartsService = service(carts, database, {
   shardBy: {
     add: ({ input }) => input.customer,
     announce: ({ input }) => input.customer,
-    recall: ({ input }) => input.customer,
     broadcast: ({ input }) => input.from,
     checkout: ({ input }) => input.customer,
     pay: ({ input }) => input.customer,
@@ -109,11 +107,7 @@ export const cartsService = service(carts, database, {
     add: ({ tx, input }) => record(tx, input.customer, input.note),
     remove: ({ tx, input }) => record(tx, input.customer, `removed ${input.note}`),
     announce: ({ emit, input: { delayMs, ...note } }) =>
-      emit.announced(
-        note,
-        delayMs === 0 ? undefined : { delay: `${delayMs}ms`, cancelId: note.note },
-      ),
-    recall: ({ emit, input }) => emit.announced.cancel(input.note),
+      emit.announced(note, delayMs === 0 ? undefined : { delay: `${delayMs}ms` }),
     broadcast: ({ emit, input }) => {
       for (const customer of input.to) emit.greeted({ customer })
     },

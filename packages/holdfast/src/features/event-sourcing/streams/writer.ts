@@ -261,7 +261,7 @@ export class Writer {
         const current: unknown = JSON.parse((this.#appended.get(id) ?? row).payload)
         return { event: type, key: orderingKeyOf(tenant, streamId), payload: current, stored }
       }
-      return { row, name: type, resolve }
+      return { row, resolve }
     })
     // This throws if the transaction has too many events, so nothing is changed before it (W3).
     this.#addEvents(added)

@@ -6,8 +6,8 @@
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished job, a retained run, a job's schedule, or an event that is ordered,
- *       cancelable or kept for a run, has no bucket.
+ *   U1. No move starts while an unfinished job, a retained run, a job's schedule, or an event that is ordered
+ *       or kept for a run, has no bucket.
  *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
  *       including what compensations have changed in them.
  *   U3. No move starts that would separate a child from a parent that still needs it.
@@ -286,7 +286,7 @@ interface EventRow {
 // Other rows have no order to keep, or are events of other services that wait for a retry here.
 const SELECT_UNSENT = `
   select array[edge, partition::text, seq::text] as position, id, payload, headers from hf.outbox
-  where ${IS_UNASSIGNED} and starts_with(edge, $1 || '>') and (key <> '' or headers ? 'cancelable')
+  where ${IS_UNASSIGNED} and starts_with(edge, $1 || '>') and key <> ''
     and (edge, partition, seq) > ($2, $3::smallint, $4::bigint)
   order by edge, partition, seq limit ${PAGE_ROWS}`
 
@@ -297,8 +297,6 @@ const SELECT_WAITING = `
 
 const ASSIGN_EVENTS = `
   with given as (select * from unnest($1::text[], $2::int[]) as given(id, bucket)),
-  cancelable as (update hf.cancelable_event as event set bucket = given.bucket from given
-    where event.id = given.id),
   waiting as (update hf.waiting_event as event set bucket = given.bucket from given
     where event.event_id = given.id and event.${IS_UNASSIGNED})
   update hf.outbox set bucket = given.bucket from given
