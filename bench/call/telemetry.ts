@@ -10,6 +10,7 @@ import type {
   TelemetryListener,
   Tracer,
 } from '../../packages/holdfast/src/telemetry/index.ts'
+import { registerSdk } from '../method/opentelemetry-sdk.ts'
 
 /** What a server or a client needs to report its work. */
 export interface Telemetry {
@@ -24,15 +25,9 @@ export async function openTelemetry(
   service: Service,
   collector: string,
 ): Promise<Telemetry> {
+  registerSdk(collector)
   const instruments = new Instruments({
-    environment: {
-      NODE_ENV: 'production',
-      OTEL_EXPORTER_OTLP_ENDPOINT: collector,
-      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
-      OTEL_TRACES_SAMPLER_ARG: '0.1',
-    },
-    system: system.name,
-    services: [service.name],
+    environment: { NODE_ENV: 'production' },
     onTelemetry: createRecorder(system, [service], new MemorySink()),
   })
   await instruments.open()

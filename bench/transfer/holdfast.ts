@@ -10,14 +10,7 @@ import { z } from 'zod'
 import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import type { HandlerExecutor } from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations } from '../method/services.ts'
-import {
-  MIGRATIONS,
-  type Production,
-  TENANT_ROLE,
-  TOKEN_CHECKS,
-  toKeySet,
-  TRACED_FRACTION,
-} from './production.ts'
+import { MIGRATIONS, type Production, TENANT_ROLE, TOKEN_CHECKS, toKeySet } from './production.ts'
 import {
   DISTRIBUTED_SCHEMA,
   PATH,
@@ -77,11 +70,11 @@ export async function startServer(
   }
 }
 
-/** Starts the service on an empty database as in production. `environment` overrides its variables. */
+/** Starts the service on an empty database as in production. It reports to the registered OpenTelemetry SDK. */
 export function startProductionServer(
   url: string,
   writes: Writes,
-  { signingKey, collector }: Production,
+  { signingKey }: Production,
   environment: Readonly<Record<string, string>> = {},
 ): Promise<RunningSystem> {
   const bank = contract(
@@ -108,9 +101,6 @@ export function startProductionServer(
       // This applies to the internal port, which is not called.
       HOLDFAST_ALLOW_PLAINTEXT: 'true',
       HOLDFAST_SHUTDOWN_DELAY_MS: '0',
-      OTEL_EXPORTER_OTLP_ENDPOINT: collector,
-      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
-      OTEL_TRACES_SAMPLER_ARG: String(TRACED_FRACTION),
       ...environment,
     },
   })

@@ -5,23 +5,7 @@
  * for neither asynchronous context nor spans of statements.
  */
 import { readFile } from 'node:fs/promises'
-import {
-  type Histogram,
-  ROOT_CONTEXT,
-  type Span,
-  SpanKind,
-  trace,
-  type Tracer,
-} from '@opentelemetry/api'
-import { OTLPMetricExporter } from '@opentelemetry/exporter-metrics-otlp-proto'
-import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto'
-import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics'
-import {
-  BatchSpanProcessor,
-  ParentBasedSampler,
-  TraceIdRatioBasedSampler,
-  TracerProvider,
-} from '@opentelemetry/sdk-trace'
+import { metrics, ROOT_CONTEXT, type Span, SpanKind, trace, type Tracer } from '@opentelemetry/api'
 import { fastify } from 'fastify'
 import { createLocalJWKSet, jwtVerify } from 'jose'
 import { inTransaction } from '../method/transaction.ts'
@@ -33,14 +17,7 @@ import {
   type Statements,
   transferOnce,
 } from './baseline.ts'
-import {
-  MIGRATIONS,
-  type Production,
-  TENANT_ROLE,
-  TOKEN_CHECKS,
-  toKeySet,
-  TRACED_FRACTION,
-} from './production.ts'
+import { MIGRATIONS, type Production, TENANT_ROLE, TOKEN_CHECKS, toKeySet } from './production.ts'
 import { PATH, type Transfer } from './workload.ts'
 
 const SET_TENANT = `select set_config('role', '${TENANT_ROLE}', true), set_config('holdfast.tenant', $1, true)`
@@ -51,7 +28,7 @@ const CHECKS = { ...TOKEN_CHECKS, requiredClaims: ['exp', 'sub', 'org'] }
 export async function startProductionServer(
   url: string,
   statements: Statements,
-  { signingKey, collector }: Production,
+  { signingKey }: Production,
 ): Promise<string> {
   const pool = await openDatabase(
     url,
@@ -59,7 +36,10 @@ export async function startProductionServer(
   )
   await pool.query(`grant select, insert, update on idempotency to ${TENANT_ROLE}`)
   const keys = createLocalJWKSet(toKeySet(signingKey))
-  const [tracer, duration] = [createTracer(collector), createDurationHistogram(collector)]
+  const tracer = trace.getTracer('bank')
+  const duration = metrics
+    .getMeter('bank')
+    .createHistogram('http.server.request.duration', { unit: 's' })
   const app = fastify()
   app.addHook('onResponse', (_request, { elapsedTime, statusCode }, done) => {
     duration.record(elapsedTime / 1_000, { ...ROUTE, 'http.response.status_code': statusCode })
@@ -92,19 +72,4 @@ function withSpans(execute: Execute, tracer: Tracer, parent: Span): Execute {
     const span = tracer.startSpan('query', { kind: SpanKind.CLIENT, attributes }, context)
     return execute(text, values).finally(() => span.end())
   }
-}
-
-function createTracer(collector: string): Tracer {
-  const exporter = new OTLPTraceExporter({ url: `${collector}/v1/traces` })
-  return new TracerProvider({
-    sampler: new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(TRACED_FRACTION) }),
-    spanProcessors: [new BatchSpanProcessor({ exporter })],
-  }).getTracer('bank')
-}
-
-function createDurationHistogram(collector: string): Histogram {
-  const exporter = new OTLPMetricExporter({ url: `${collector}/v1/metrics` })
-  return new MeterProvider({ readers: [new PeriodicExportingMetricReader({ exporter })] })
-    .getMeter('bank')
-    .createHistogram('http.server.request.duration', { unit: 's' })
 }

@@ -16,9 +16,6 @@ export const TOKEN_CHECKS = {
   algorithms: ['RS256'],
 }
 
-/** The fraction of requests that are traced. */
-export const TRACED_FRACTION = 0.1
-
 /** The surroundings of a production server. */
 export interface Production {
   /** The issuer's private key, from `generateSigningKey`. */

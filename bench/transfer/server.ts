@@ -11,6 +11,10 @@ serve({ port: async () => ({ port }), cpu: async () => ({ cpuUs: cpuUs() }) })
 /** Imports only the code under test, and returns the server's origin. */
 async function start({ production, ...variant }: Variant): Promise<string> {
   process.env['NODE_ENV'] = 'production'
+  if (production !== undefined) {
+    const { registerSdk } = await import('../method/opentelemetry-sdk.ts')
+    registerSdk(production.collector)
+  }
   if (variant.server === 'holdfast') {
     const { startServer, startProductionServer } = await import('./holdfast.ts')
     if (production === undefined) return (await startServer(url, variant.writes, variant)).origin

@@ -56,19 +56,33 @@ interface Span {
   readonly parentSpanId?: string
 }
 
+interface Attributed {
+  readonly attributes?: { key: string; value: { stringValue: string } }[]
+}
+
 interface ResourceSpans {
-  readonly resource: { readonly attributes: { key: string; value: { stringValue: string } }[] }
-  readonly scopeSpans: { readonly spans: Span[] }[]
+  readonly resource: Attributed
+  readonly scopeSpans: { readonly spans: (Span & Attributed)[] }[]
+}
+
+function findAttribute({ attributes }: Attributed, name: string): string | undefined {
+  return attributes?.find(({ key }) => key === name)?.value.stringValue
 }
 
 function readSpans({ exports }: Collector): Span[] {
   return exports
     .flatMap(({ body }): ResourceSpans[] => JSON.parse(body.toString()).resourceSpans)
-    .flatMap(({ resource, scopeSpans }) => {
-      const service =
-        resource.attributes.find(({ key }) => key === 'service.name')?.value.stringValue ?? ''
-      return scopeSpans.flatMap(({ spans }) => spans.map((span) => ({ ...span, service })))
-    })
+    .flatMap(({ resource, scopeSpans }) =>
+      scopeSpans
+        .flatMap(({ spans }) => spans)
+        .map((span) => ({
+          ...span,
+          service:
+            findAttribute(span, 'holdfast.service') ??
+            findAttribute(resource, 'service.name') ??
+            '',
+        })),
+    )
 }
 
 /** Returns the services on the way from the root to a span. */
@@ -90,11 +104,13 @@ test('an order from Go is compensated in Python and reported through Kafka, in o
     HOLDFAST_KAFKA_URL: kafka.url,
     HOLDFAST_KAFKA_REPLICAS: '1',
     OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
-    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
   })
   env['HOLDFAST_URL_LOYALTY'] = await startLoyalty(t, env)
   await kiosk('restock', 'tea')
-  await using dev = startDev(t, folder, DEV, { ...env, DATABASE_URL })
+  const sdk = `import { registerSdk } from '${import.meta.resolve('../support/opentelemetry-sdk.ts')}'
+    registerSdk('${collector.origin}')`
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(sdk)}`
+  await using dev = startDev(t, folder, DEV, { ...env, DATABASE_URL, NODE_OPTIONS })
   env['HOLDFAST_URL_ORDERS'] = await dev.find(ORDERS_ORIGIN)
   await eventually(() => assert.match(dev.output(), /event\.consumed.*shelves\.restocked/))
   const watcher = spawn(program, ['watch'], { env, stdio: ['ignore', 'pipe', 'inherit'] })

@@ -1,16 +1,13 @@
 /**
- * The metrics of a system that `serve` runs: the Prometheus endpoint, OTLP, and the application's SDK.
+ * The metrics of a system that `serve` runs: the Prometheus endpoint and the application's SDK.
  */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer, type RequestListener } from 'node:http'
-import { text as readText } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { metrics } from '@opentelemetry/api'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import { type RunningSystem, serve, type TelemetryListener } from 'holdfast/node'
+import { type RunningSystem, serve } from 'holdfast/node'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
@@ -23,7 +20,6 @@ const saves = (outcome: string): string =>
 
 async function start(
   variables: Readonly<Record<string, string>>,
-  onTelemetry: TelemetryListener = () => {},
 ): Promise<RunningSystem & AsyncDisposable> {
   const environment = {
     PORT: '0',
@@ -31,7 +27,7 @@ async function start(
     DATABASE_URL: await freshPostgresUrl(),
     ...variables,
   }
-  const running = await serve(notebook, { environment, onTelemetry })
+  const running = await serve(notebook, { environment, onTelemetry: () => {} })
   return { ...running, [Symbol.asyncDispose]: async () => running.drain() }
 }
 
@@ -60,16 +56,6 @@ async function scrapeWhile(port: number, isUp: 0 | 1): Promise<ReadonlyMap<strin
     return found.get(`holdfast_database_up{${NOTES}}`) === isUp && archive === 1
   })
   return found
-}
-
-async function startCollector(listener: RequestListener): Promise<{ url: string } & Disposable> {
-  const port = await freePorts(1)
-  const server = createServer(listener).listen(port, '127.0.0.1')
-  await once(server, 'listening')
-  return {
-    url: `http://127.0.0.1:${port}`,
-    [Symbol.dispose]: () => server.close().closeAllConnections(),
-  }
 }
 
 test('every series exists from the start, and no request adds one', async () => {
@@ -161,85 +147,6 @@ test('while the database hangs, a scrape succeeds and omits what it cannot measu
   assert.equal(during.get(saves('ok')), 0)
 })
 
-for (const protocol of ['http/json', 'http/protobuf']) {
-  test(`the standard variables send metrics as ${protocol}, and draining flushes them`, async () => {
-    const bodies: string[] = []
-    using collector = await startCollector((request, response) => {
-      void readText(request).then((body) => {
-        if (request.url === '/v1/metrics' && request.headers['x-key'] === 'a b') bodies.push(body)
-        return response.end()
-      })
-    })
-    await using running = await start({
-      OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
-      OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
-      OTEL_EXPORTER_OTLP_HEADERS: 'x-key=a%20b',
-      HOLDFAST_RELEASE: 'release-7',
-    })
-    await send(`${running.origin}/notes`, { id: 'secret-id' })
-
-    await running.drain()
-
-    await waitFor('both services have exported', () => bodies.length === 2)
-    const body = bodies.join('')
-    for (const name of ['rpc.server.call.duration', 'holdfast.ready', 'service.instance.id'])
-      assert.ok(body.includes(name), name)
-    assert.match(body, /service\.version.{1,30}release-7/s)
-    assert.equal(body.startsWith('{'), protocol === 'http/json')
-    assert.equal(body.includes('secret-id'), false)
-  })
-}
-
-for (const [temporality, code, later] of [
-  ['cumulative', 2, 1],
-  ['delta', 1, 0],
-] as const) {
-  test(`with ${temporality} temporality, a request counts as ${later} in later exports`, async () => {
-    const bodies: string[] = []
-    using collector = await startCollector((request, response) => {
-      void readText(request).then((body) => {
-        if (body.includes('notes/save')) bodies.push(body)
-        return response.end()
-      })
-    })
-    await using running = await start({
-      OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
-      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
-      OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE: temporality,
-      OTEL_METRIC_EXPORT_INTERVAL: '100',
-    })
-    await send(`${running.origin}/notes`, { id: 'reserved' })
-    const findFirst = (): string | undefined =>
-      bodies.find((body) => body.includes('rpc.server.call.duration'))
-    await waitFor('the request is exported', () => findFirst() !== undefined)
-    await running.drain()
-
-    for (const [body = '', count] of [
-      [findFirst(), 1],
-      [bodies.at(-1), later],
-    ] as const) {
-      const all = JSON.parse(body).resourceMetrics[0].scopeMetrics[0].metrics
-      const find = (name: string) => all.find((each: { name: string }) => each.name === name)
-      const { sum } = find('holdfast.requests')
-      assert.deepEqual([sum.aggregationTemporality, sum.dataPoints[1].asDouble], [code, count])
-      assert.equal(find('rpc.server.call.duration')?.histogram.dataPoints[0].count ?? 0, count)
-    }
-  })
-}
-
-test('a collector that never responds holds up neither requests nor the shutdown', async () => {
-  let exports = 0
-  using collector = await startCollector(() => (exports += 1))
-  await using running = await start({
-    OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
-    OTEL_METRIC_EXPORT_INTERVAL: '200',
-  })
-  await waitFor('an export hangs', () => exports > 0)
-
-  assert.equal(await send(`${running.origin}/notes`, { id: 'reserved' }), 422)
-  await running.drain()
-})
-
 test("metrics go to the application's MeterProvider if one is registered", async (t) => {
   const reader = new (class extends MetricReader {
     protected async onForceFlush(): Promise<void> {}
@@ -247,8 +154,7 @@ test("metrics go to the application's MeterProvider if one is registered", async
   })()
   metrics.setGlobalMeterProvider(new MeterProvider({ readers: [reader] }))
   t.after(() => metrics.disable())
-  // This variable is now meant for the application's SDK, which may support the value.
-  await using running = await start({ OTEL_METRICS_EXPORTER: 'console' })
+  await using running = await start({})
   await send(`${running.origin}/notes`, { id: 'reserved' })
 
   const { resourceMetrics } = await reader.collect()
@@ -261,45 +167,10 @@ test("metrics go to the application's MeterProvider if one is registered", async
   assert.deepEqual(valuesOf('holdfast.ready'), [1, 1])
 })
 
-test('a failed export is reported, and gauges that cannot be measured are not repeated', async () => {
-  const bodies: string[] = []
-  const errors: string[] = []
-  using collector = await startCollector((request, response) => {
-    void readText(request).then((body) => {
-      if (body.includes('notes/save')) bodies.push(body)
-      return response.writeHead(400).end()
-    })
-  })
-  const url = await freshPostgresUrl()
-  const variables = {
-    DATABASE_URL_NOTES: url,
-    OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: collector.url,
-    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
-    OTEL_METRIC_EXPORT_INTERVAL: '200',
-  }
-  await using _ = await start(variables, (event) => {
-    if (event.type === 'error') errors.push(event.operation)
-  })
-  const hasPending = (): boolean | undefined => bodies.at(-1)?.includes('holdfast.outbox.pending')
-  await waitFor('the gauge is exported', () => hasPending() === true)
-
-  const pool = connectPostgres({ url })
-  const connection = await pool.acquire(30_000)
-  await connection.script('alter table hf.job rename to missing')
-  connection.release({ broken: false })
-  await pool.close()
-
-  await waitFor('the gauge is left out', () => hasPending() === false)
-  assert.ok(errors.includes('metrics export'))
-})
-
 test('an invalid setting prevents the start', async () => {
   for (const environment of [
     { HOLDFAST_METRICS_PORT: 'yes' },
     { HOLDFAST_METRICS_HOST: '0.0.0.0' },
-    { OTEL_METRICS_EXPORTER: 'statsd' },
-    { OTEL_EXPORTER_OTLP_METRICS_ENDPOINT: 'collector:4318' },
-    { OTEL_METRICS_EXPORTER: 'otlp', OTEL_EXPORTER_OTLP_METRICS_PROTOCOL: 'grpc' },
   ])
     await assert.rejects(serve(notebook, { environment }), { code: 'HF_CONFIG_INVALID' })
 })

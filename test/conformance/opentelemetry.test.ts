@@ -1,5 +1,5 @@
 /**
- * Tests tracing and logging on real ports: the OTLP export, sampling, an application's own SDK, and
+ * Tests tracing and logging on real ports: sampling, an application's own SDK, and
  * the lines that a production process prints.
  */
 import assert from 'node:assert/strict'
@@ -13,10 +13,8 @@ import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@open
 import { client, contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
 import { createClient, type FinishedSpan, serve, wrap } from 'holdfast/node'
 import { z } from 'zod'
-import { startCollector } from '../support/collector.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { assertComplete, pathsTo } from '../support/spans.ts'
-import { eventually } from '../support/test-pki.ts'
 import { COMPILE_CACHE } from '../support/node-options.ts'
 
 const database = sql({ migrations: new URL('../dev/sim/bank/migrations/', import.meta.url) })
@@ -53,7 +51,6 @@ const pair = system('pair', {
 
 async function start(variables: Readonly<Record<string, string>> = {}) {
   const spans: FinishedSpan[] = []
-  const errors: string[] = []
   const running = await serve(pair, {
     environment: {
       PORT: '0',
@@ -63,12 +60,11 @@ async function start(variables: Readonly<Record<string, string>> = {}) {
       ...variables,
     },
     onSpan: (span) => spans.push(span),
-    onLog: ({ level, operation = '' }) => level === 'error' && errors.push(operation),
+    onLog: () => {},
   })
   const call = createClient({ name: 'script', urls: { front: running.services[0]?.origin ?? '' } })
   return {
     spans,
-    errors,
     running,
     call: async () => call(toFront.get, {}),
     get: async (headers = {}) => {
@@ -83,63 +79,18 @@ async function start(variables: Readonly<Record<string, string>> = {}) {
   }
 }
 
-test('the endpoint variable is enough, and draining sends the last spans', async () => {
-  using collector = await startCollector()
-  await using pairs = await start({
-    OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
-    OTEL_EXPORTER_OTLP_HEADERS: 'x-key=a%20b',
-    OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment.name=staging',
-    OTEL_BSP_SCHEDULE_DELAY: '3600000',
-  })
+test('without an SDK, onSpan receives the whole trace', async () => {
+  await using pairs = await start()
 
   // The client has no tracer, so the first service starts the root span.
   await pairs.call()
   await pairs.running.drain()
 
-  await eventually('the collector has the spans', () => collector.exports.length > 0)
-  const { headers, body } = collector.exports[0] ?? assert.fail()
-  assert.deepEqual([headers['content-type'], headers['x-key']], ['application/x-protobuf', 'a b'])
   assertComplete(pairs.spans)
   assert.equal(
     pathsTo(pairs.spans, 'SELECT').at(-1),
     'front/get > call back.get > back/get > back/get > SELECT',
   )
-  for (const { spanId } of pairs.spans) assert.ok(body.includes(Buffer.from(spanId, 'hex')))
-  assert.ok(body.includes('staging'))
-})
-
-test('a collector that never responds holds up neither requests nor draining', async () => {
-  using collector = await startCollector({ isHung: true })
-  await using pairs = await start({
-    OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
-    OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
-    OTEL_EXPORTER_OTLP_TRACES_TIMEOUT: '3600000',
-    OTEL_BSP_EXPORT_TIMEOUT: '3600000',
-    OTEL_BSP_MAX_QUEUE_SIZE: '8',
-    OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '8',
-  })
-
-  for (let n = 0; n < 20; n += 1) await pairs.call()
-  await pairs.running.drain()
-
-  await eventually('the queue was flushed', () => collector.exports.length >= 2)
-  const exported = collector.exports.map(({ body }) => body.toString()).join('')
-  assert.ok(pairs.spans.length >= 100)
-  assert.equal(exported.match(/"spanId"/g)?.length, 16, 'one batch in flight and one full queue')
-})
-
-test('an unreachable collector is logged once', async () => {
-  await using pairs = await start({
-    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://127.0.0.1:1/v1/traces',
-    OTEL_EXPORTER_OTLP_TIMEOUT: '50',
-    OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '1',
-  })
-
-  await pairs.call()
-  await eventually('the failure is logged', () => pairs.errors.includes('trace export'))
-  await pairs.running.drain()
-
-  assert.equal(pairs.errors.filter((each) => each === 'trace export').length, 1)
 })
 
 test('a public client cannot force sampling, and each sampled trace is complete', async () => {
@@ -159,17 +110,12 @@ test('a public client cannot force sampling, and each sampled trace is complete'
   assert.ok(roots.every((span) => span.name === 'GET /get' && span.traceId !== traceId))
 })
 
-test('invalid variables are reported together, without their secrets', async () => {
-  const environment = {
-    HOLDFAST_LOG_LEVEL: 'loud',
-    OTEL_TRACES_EXPORTER: 'otlp',
-    OTEL_EXPORTER_OTLP_PROTOCOL: 'thrift',
-    OTEL_EXPORTER_OTLP_HEADERS: 's3cr3t',
-  }
+test('invalid variables are reported together', async () => {
+  const environment = { HOLDFAST_LOG_LEVEL: 'loud', OTEL_TRACES_SAMPLER: 'sometimes' }
 
   await assert.rejects(serve(pair, { environment }), {
     code: 'HF_CONFIG_INVALID',
-    message: /^(?!.*s3cr3t).*LOG_LEVEL.*PROTOCOL.*HEADERS/,
+    message: /LOG_LEVEL.*SAMPLER/,
   })
 })
 

@@ -11,6 +11,7 @@ import { test, type TestContext } from 'node:test'
 import { promiseHooks } from 'node:v8'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { startCollector } from '../../bench/method/collector.ts'
+import { registerSdk } from '../../bench/method/opentelemetry-sdk.ts'
 import { startProductionServer, startServer } from '../../bench/transfer/holdfast.ts'
 import { generateSigningKey, signTokens } from '../../bench/transfer/production.ts'
 import { nthTransfer, PATH } from '../../bench/transfer/workload.ts'
@@ -122,8 +123,8 @@ for (const [writes, roundTrips, promises] of [
 }
 
 for (const [name, ratio] of [
-  ['without', '0'],
-  ['with', '1'],
+  ['without', 0],
+  ['with', 1],
 ] as const) {
   test(`a JWT, a tenant and metrics add no round trip, ${name} a trace`, async (t) => {
     await using resources = new AsyncDisposableStack()
@@ -132,9 +133,9 @@ for (const [name, ratio] of [
       signingKey: generateSigningKey(),
       collector: await startCollector(resources),
     }
+    resources.use(registerSdk(production.collector, ratio))
     const [token] = await signTokens(production.signingKey, 1)
     const running = await startProductionServer(url, 'query', production, {
-      OTEL_TRACES_SAMPLER_ARG: ratio,
       HOLDFAST_LOG_OUTPUT: 'none',
     })
     resources.defer(() => running.drain())

@@ -1,7 +1,7 @@
 /**
  * V1: a request cannot be followed across services.
  *
- * The market runs on real ports and exports to a collector with the official OTLP exporter.
+ * The market runs on real ports and its OpenTelemetry SDK exports to a collector.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,6 +12,7 @@ import { buildTraceMap } from '../../packages/dev/src/map/observed/traces.ts'
 import { startCollector } from '../support/collector.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { marketIssuer, staffToken } from '../support/market-tokens.ts'
+import { registerSdk } from '../support/opentelemetry-sdk.ts'
 import { eventually } from '../support/test-pki.ts'
 import { placeOrder, startHeaderDroppingProxy, startProvider } from './support/traced-market.ts'
 
@@ -19,6 +20,7 @@ import { placeOrder, startHeaderDroppingProxy, startProvider } from './support/t
 async function traceOrder({ dropsContext }: { readonly dropsContext: boolean }) {
   await using resources = new AsyncDisposableStack()
   const collector = resources.use(await startCollector())
+  const sdk = resources.use(registerSdk(collector.origin))
   const origins = new Map<string, string>()
   const proxies = (dropsContext ? ['inventory', 'payments'] : []).map(async (name) => [
     `HOLDFAST_URL_${name.toUpperCase()}`,
@@ -33,9 +35,6 @@ async function traceOrder({ dropsContext }: { readonly dropsContext: boolean }) 
       DATABASE_URL: await freshPostgresUrl(),
       HOLDFAST_URL_PROVIDER: await startProvider(resources),
       HOLDFAST_LOG_OUTPUT: 'none',
-      OTEL_EXPORTER_OTLP_ENDPOINT: collector.origin,
-      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
-      OTEL_BSP_SCHEDULE_DELAY: '50',
     },
     onTelemetry: ({ type, service }) => {
       isBooked ||= type === 'event.consumed' && service === 'ledger'
@@ -46,6 +45,7 @@ async function traceOrder({ dropsContext }: { readonly dropsContext: boolean }) 
   await placeOrder(running.origin, staffToken())
   await eventually('the ledger has booked the order', () => isBooked)
   await running.drain()
+  await sdk.flush()
   const text = collector.exports.map(({ body }) => body.toString()).join('\n')
   const exported = readOtlp(text, 'export')
   const root = exported.spans.find(({ name }) => name === 'step checkout/book') ?? assert.fail()

@@ -13,8 +13,8 @@ import { emptyProject, type Project, ROOT, scaffold } from './project.ts'
 const RUNTIME = `'${join(ROOT, tarballOf('holdfast'))}'`
 const DEV = `'${join(ROOT, tarballOf('holdfast-dev'))}'`
 
-/** The size of the files in `node_modules` with only version 0.2 installed. */
-const BYTES_OF_0_2 = 22_634_805
+/** The most that the files in `node_modules` may take with only the runtime installed. */
+const INSTALLED_BYTES_MAX = 11_300_000
 
 /** Runs one job. */
 const JOB = `
@@ -64,7 +64,7 @@ export async function checkSize(): Promise<void> {
     .reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0)
   const kibibytes = await project.run('du -sk node_modules | cut -f1')
   console.log(`production install: ${bytes} bytes, ${kibibytes} KiB on disk`)
-  assert.ok(bytes <= BYTES_OF_0_2 / 2, `The limit is half of ${BYTES_OF_0_2} bytes.`)
+  assert.ok(bytes <= INSTALLED_BYTES_MAX, `The limit is ${INSTALLED_BYTES_MAX} bytes.`)
 }
 
 /** Installs Holdfast beside the lower bound of each range, and beside old and prerelease versions of optional packages. */
@@ -96,42 +96,11 @@ export async function checkInstallOrders(): Promise<void> {
     }
   }
 
-  // A new project has the exporters of the newest SDK.
+  // A new project has the newest SDK.
   const template = await scaffold('sql')
   await install(template, '@opentelemetry/sdk-trace-node@2')
   assertOneApi(template)
   assert.match(await runJob(template, variables, NODE_PROVIDER), /^span job greet$/m)
-}
-
-/** Runs the command that the error for a missing exporter gives, beside each generation of the SDK. */
-export async function checkExporterCommand(): Promise<void> {
-  await using server = await startManagedPostgres()
-  for (const sdk of [
-    '',
-    'sdk-trace-node@~1.24',
-    'sdk-trace-node@1',
-    'sdk-trace-node@2',
-    'sdk-trace@3',
-  ]) {
-    using collector = await startCollector()
-    const variables = `DATABASE_URL='${server.url}' OTEL_EXPORTER_OTLP_ENDPOINT=${collector.origin}`
-    const project = await createProject(`${RUNTIME} ${sdk && `@opentelemetry/${sdk}`}`)
-
-    const output = await runJob(project, variables).catch(String)
-    assert.equal(output.includes('the job ran'), sdk !== '', output)
-    await install(project, /`npm install (.+?)`/.exec(output)?.[1] ?? assert.fail(output))
-
-    assertOneApi(project)
-    assert.doesNotMatch(await runJob(project, variables), /HF_/)
-    assert.ok(
-      collector.exports.some(({ body }) => body.includes('job greet')),
-      sdk,
-    )
-    assert.ok(
-      collector.metricExports.some((body) => body.includes('greet')),
-      sdk,
-    )
-  }
 }
 
 /** Creates a project, and runs one `npm install` for each argument. */

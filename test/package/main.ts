@@ -11,7 +11,7 @@ import {
   checkSweep,
   checkUnbundledEnvironments,
 } from './environments/run.ts'
-import { checkExporterCommand, checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
+import { checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { checkLibraries } from './libraries.ts'
@@ -36,7 +36,6 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   'environments/bundled': checkBundledEnvironments,
   'environments/sweep': checkSweep,
   'install-orders': checkInstallOrders,
-  exporters: checkExporterCommand,
   pnpm: checkPnpm,
   yarn: checkYarn,
   sql: async () => {

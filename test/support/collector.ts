@@ -15,22 +15,21 @@ export interface Collector extends Disposable {
   readonly envelopes: readonly string[]
 }
 
-/** Starts a collector that keeps its exports. With `isHung`, it never responds to those of traces. */
-export async function startCollector({ isHung = false } = {}): Promise<Collector> {
+/** Starts a collector that keeps its exports. */
+export async function startCollector(): Promise<Collector> {
   const exports: Collector['exports'][number][] = []
   const metricExports: Buffer[] = []
   const envelopes: string[] = []
   const server = createServer((request, response) => {
     buffer(request).then(
       (body) => {
-        const isTraces = request.url === '/v1/traces'
-        if (isTraces) exports.push({ headers: request.headers, body })
+        if (request.url === '/v1/traces') exports.push({ headers: request.headers, body })
         if (request.url === '/v1/metrics') metricExports.push(body)
         if (request.url?.includes('/envelope/') === true)
           envelopes.push(
             String(request.headers['content-encoding'] === 'gzip' ? gunzipSync(body) : body),
           )
-        return isTraces && isHung ? undefined : response.end()
+        return response.end()
       },
       () => response.destroy(),
     )

@@ -115,9 +115,10 @@ test('the Drizzle project has only generated migrations', () => {
 })
 
 test('a project uses the versions that Holdfast is tested with', () => {
-  const { 'drizzle-kit': _, ...shared } = VERSIONS
+  const { 'drizzle-kit': _, '@opentelemetry/resources': resources, ...shared } = VERSIONS
 
   assert.partialDeepStrictEqual(workspace.devDependencies, shared)
+  assert.equal(resources, VERSIONS['@opentelemetry/sdk-trace'])
 })
 
 test('all packages and the changelog have the same version', () => {

@@ -12,12 +12,7 @@ import { Instruments } from '../../../packages/holdfast/src/adapters/telemetry/i
 
 function logWith(listeners: InstrumentListeners): void {
   const service = 'worker'
-  const { onTelemetry } = new Instruments({
-    environment: {},
-    system: service,
-    services: [service],
-    ...listeners,
-  })
+  const { onTelemetry } = new Instruments({ environment: {}, ...listeners })
   onTelemetry({ type: 'lifecycle', service, phase: 'ready', detail: '' })
   const detail = 'postgres://app:hunter2@db is down'
   onTelemetry({

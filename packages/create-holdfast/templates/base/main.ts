@@ -2,6 +2,14 @@
 import { serve } from 'holdfast/node'
 import { app } from './system.ts'
 
+const telemetry = process.env['OTEL_EXPORTER_OTLP_ENDPOINT']
+  ? await import('./telemetry.ts')
+  : undefined
 const running = await serve(app)
-for (const signal of ['SIGTERM', 'SIGINT'])
-  process.once(signal, () => void running.drain().then(() => process.exit()))
+
+async function stop(): Promise<void> {
+  await running.drain()
+  await telemetry?.shutdown()
+  process.exit()
+}
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => void stop())

@@ -195,6 +195,7 @@ export function baseEnvironment(
   return {
     NODE_ENV: 'production',
     HOLDFAST_SERVICES: service.name,
+    OTEL_SERVICE_NAME: service.name,
     HOLDFAST_DB_POOL_SIZE: String(poolSize),
     ...settings.environment,
   }

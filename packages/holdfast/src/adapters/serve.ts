@@ -246,14 +246,7 @@ async function start(
   if (options.guardPgPools === true) guardPgPools()
   const admin = createAdminApi(system, config, (event) => onTelemetry(event))
   const listeners = admin?.recorder.tap(options)
-  const instruments = new Instruments({
-    ...options,
-    ...listeners,
-    own: options,
-    environment,
-    system: system.name,
-    services: config.services,
-  })
+  const instruments = new Instruments({ ...options, ...listeners, own: options, environment })
   const onTelemetry: TelemetryListener = instruments.onTelemetry
   await instruments.open()
   const network = httpNetwork()
@@ -263,7 +256,7 @@ async function start(
   const wrapNetwork = networkWrapperOf(options)
   const world = nodeWorld(wrapNetwork(network))
   try {
-    const metrics = await openMetrics({ system, config, environment, world, instruments }, networks)
+    const metrics = await openMetrics({ system, config, environment, world }, networks)
     const adminOrigin = await openAdminPort(admin, config, networks)
     const running = await runSystem({
       createHost: loadHost,

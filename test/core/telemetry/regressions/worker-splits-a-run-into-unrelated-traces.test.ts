@@ -3,13 +3,12 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { context, trace } from '@opentelemetry/api'
 import { type FinishedSpan, startWorker } from 'holdfast/node'
 import { startCollector } from '../../../support/collector.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { registerSdk } from '../../../support/opentelemetry-sdk.ts'
 import { assertComplete, pathsTo } from '../../../support/spans.ts'
 import { eventually } from '../../../support/test-pki.ts'
-import { registerSdk } from './claims/sdk.ts'
 import { claim, letter, subscriptions } from './claims/work.ts'
 import { COMPILE_CACHE } from '../../../support/node-options.ts'
 
@@ -20,8 +19,7 @@ interface Export {
 
 test("a request's trace in the web process leads to its jobs, steps and events", async (t) => {
   using collector = await startCollector()
-  const provider = registerSdk(collector.origin)
-  t.after(() => [trace, context].map((api) => api.disable()))
+  await using sdk = registerSdk(collector.origin)
   const environment = { DATABASE_URL: await freshPostgresUrl() }
   let ended = 0
   const worker = await startWorker({
@@ -44,7 +42,7 @@ test("a request's trace in the web process leads to its jobs, steps and events",
   )
   await eventually('two jobs, three runs and two events have ended', () => ended >= 7)
   await worker.drain()
-  await provider.shutdown()
+  await sdk.flush()
 
   const spans = collector.exports
     .map(({ body }): Export => JSON.parse(String(body)))

@@ -1,9 +1,8 @@
 /**
- * Connects the services of a process to their metrics destinations. Libraries are loaded only for
- * the destinations in use, and without any, nothing is recorded.
+ * Connects the services of a process to the Prometheus port and to the application's OpenTelemetry SDK.
+ * Without either, nothing is recorded.
  */
 import type { CleanupStack } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
 import { listLoadedFeatures } from '../../features/loader/index.ts'
 import type { Config } from '../../host/index.ts'
 import {
@@ -15,13 +14,11 @@ import {
 } from '../../host/metrics/index.ts'
 import type { Environment, Service, System } from '../../model/index.ts'
 import type { TelemetryListener } from '../../telemetry/index.ts'
-import { uuid, type World } from '../../base/world/index.ts'
+import type { World } from '../../base/world/index.ts'
 import { findRegistrations } from '../telemetry/application-sdk.ts'
-import type { Instruments } from '../telemetry/instruments.ts'
+import { readMetricsAddress } from '../telemetry/settings.ts'
 import { createMeterSink } from './meter-sink.ts'
-import type { MetricExport } from './otlp.ts'
 import { ProcessMetrics } from './process-metrics.ts'
-import { type OtlpMetricsSettings, readMetricsSettings } from './settings.ts'
 
 /** The process whose metrics are reported. */
 export interface MetricsOptions {
@@ -29,7 +26,6 @@ export interface MetricsOptions {
   readonly config: Config
   readonly environment: Environment
   readonly world: World
-  readonly instruments: Instruments
 }
 
 /** The metrics of a process. */
@@ -48,7 +44,7 @@ interface Source extends MetricsOptions {
 }
 
 /**
- * Opens the configured destinations. Disposing of `resources` flushes and closes them.
+ * Opens the configured destinations. Disposing of `resources` closes them.
  *
  * @throws HF_CONFIG_INVALID, HF_PORT_IN_USE (effect none)
  */
@@ -57,11 +53,7 @@ export async function openMetrics(
   resources: CleanupStack,
 ): Promise<Metrics> {
   const { system, config, environment } = options
-  const settings = readMetricsSettings(environment, config.internalHost, findRegistrations())
-  if (settings.unsupported !== undefined) {
-    const detail = `Holdfast exports no metrics: ${settings.unsupported}. Register a MeterProvider, or set OTEL_METRICS_EXPORTER=none`
-    options.instruments.report('metrics', new HoldfastError('HF_CONFIG_INVALID', { detail }))
-  }
+  const address = readMetricsAddress(environment, config.internalHost)
   let inspect: (() => Promise<readonly ServiceSnapshot[]>) | undefined
   const source: Source = {
     ...options,
@@ -69,10 +61,9 @@ export async function openMetrics(
     measure: async () => readGauges(system, (await inspect?.()) ?? [], listLoadedFeatures()),
     resources,
   }
-  const pushing = settings.otlp && (await push(source, settings.otlp))
   const recorders = [
-    ...(settings.prometheus === undefined ? [] : [await listen(source, settings.prometheus)]),
-    ...(pushing ?? [joinSdk(source)]),
+    ...(address === undefined ? [] : [await listen(source, address)]),
+    joinSdk(source),
   ]
   return {
     observe: (snapshots) => {
@@ -114,34 +105,4 @@ function joinSdk({ system, services, measure, resources }: Source): TelemetryLis
     }
     record?.(event)
   }
-}
-
-/**
- * Starts an export for each service, so that its metrics have the same resource as its spans. Returns
- * `undefined` if the process starts without an exporter.
- */
-async function push(
-  { system, services, world, instruments, measure, resources }: Source,
-  settings: OtlpMetricsSettings,
-): Promise<readonly TelemetryListener[] | undefined> {
-  const { loadMetricExport } = await import('./otlp.ts')
-  const start = await loadMetricExport(settings, (error) => instruments.report('metrics', error))
-  if (start === undefined) return undefined
-  const started: MetricExport[] = []
-  resources.defer(async () => {
-    await Promise.all(started.map(async (each) => each.close()))
-  })
-  return services.map((service) => {
-    // Without an instance ID, the counters of different instances would overwrite each other.
-    const id = uuid(world.random, world.clock.wallMs())
-    const metricExport = start({
-      attributes: { 'service.instance.id': id, ...instruments.resourceOf(service.name) },
-      clock: world.clock,
-      measure: async () =>
-        (await measure()).filter(({ labels }) => labels.service === service.name),
-      onFailure: (error) => instruments.reportFailure('metrics', error),
-    })
-    started.push(metricExport)
-    return createRecorder(system, [service], metricExport.sink)
-  })
 }

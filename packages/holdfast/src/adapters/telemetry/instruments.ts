@@ -1,13 +1,10 @@
 /**
  * Sets up the traces and logs of a process from its environment.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
 import { readRelease } from '../../host/index.ts'
 import type { Environment } from '../../model/index.ts'
 import {
-  createLogger,
   type ErrorEvent,
-  guardListener,
   LocalTracer,
   type LogListener,
   type LogRecord,
@@ -24,7 +21,6 @@ import { findRegistrations } from './application-sdk.ts'
 import { createErrorHook, type ErrorListener } from './error-hook.ts'
 import { JoiningTracer } from './joining-tracer.ts'
 import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'
-import type { SpanExport } from './span-export.ts'
 import { StdoutLog } from './stdout-log.ts'
 
 /** Where the errors, log lines and spans of a process go. */
@@ -66,16 +62,11 @@ export interface InstrumentOptions extends InstrumentListeners {
   /** The program's listeners, if Holdfast has wrapped them in its own. @defaultValue these options */
   readonly own?: Pick<InstrumentOptions, 'onLog' | 'onTelemetry'>
   readonly environment: Environment
-  readonly system: string
-  /** The names of the services that run in this process. */
-  readonly services: readonly string[]
   readonly onTelemetry?: TelemetryListener | undefined
 }
 
 /** `holdfast dev` stops `nodeClock` at a breakpoint. Spans use this copy, so that they show the pause. */
 const spanClock = { ...nodeClock }
-
-const FAILURE_INTERVAL_MS = 60_000
 
 /** The tracers and the log of the services in one process. */
 export class Instruments {
@@ -86,11 +77,7 @@ export class Instruments {
   readonly errorHook: ((event: ErrorEvent) => void) | undefined
   readonly #options: InstrumentOptions
   readonly #settings: TelemetrySettings
-  readonly #release: string | undefined
   readonly #stdout: StdoutLog
-  #export: SpanExport | undefined
-  #nextFailureReportMs = -Infinity
-  #hasReportedSdk = false
 
   /** @throws HF_CONFIG_INVALID (effect none) */
   constructor(options: InstrumentOptions) {
@@ -102,8 +89,7 @@ export class Instruments {
     const hasListener = own.onLog !== undefined || own.onTelemetry !== undefined
     const defaultOutput = isProduction || logger ? 'all' : hasListener ? 'handlers' : 'errors'
     this.#options = options
-    this.#release = readRelease(environment)
-    this.#stdout = new StdoutLog(this.#release)
+    this.#stdout = new StdoutLog(readRelease(environment))
     this.#settings = readTelemetrySettings(environment, { defaultOutput, hasSdk })
     const { logLevel: level, logOutput } = this.#settings
     const output: LogSink = {
@@ -130,88 +116,21 @@ export class Instruments {
   /** Creates the tracer of a service. */
   tracerFor(service: string): Tracer {
     const { onSpan } = this.#options
-    const { sampling, export: exportSettings } = this.#settings
+    const { sampling } = this.#settings
     const output = { service, clock: spanClock, onSpan }
-    if (onSpan === undefined && exportSettings === undefined)
-      return new JoiningTracer(output, undefined)
-    const exportAndReport: SpanListener = (span) => {
-      this.#export?.add(span)
-      return onSpan?.(span)
-    }
-    const local = { ...output, onSpan: exportAndReport, random: nodeRandom, sampling }
-    return new JoiningTracer(output, new LocalTracer(local), () => this.#reportDisplacedExport())
+    const fallback = onSpan && new LocalTracer({ ...output, random: nodeRandom, sampling })
+    return new JoiningTracer(output, fallback)
   }
 
-  /** Says once that the spans go to an SDK, if the environment names a collector that they may then not reach. */
-  #reportDisplacedExport(): void {
-    if (this.#hasReportedSdk) return
-    const { trace, metrics } = findRegistrations() ?? {}
-    const { exportVariable } = this.#settings
-    if (trace === undefined || exportVariable === undefined) return
-    this.#hasReportedSdk = true
-    const [name = this.#options.system] = this.#options.services
-    const log = createLogger({ service: { name }, world: { clock: nodeClock }, logs: this.logs })
-    // An SDK that also has metrics was set up on purpose. One that only traces is often part of a monitoring agent.
-    log[metrics === undefined ? 'warn' : 'info'](
-      `Holdfast's own trace export is off although ${exportVariable} is set, because another OpenTelemetry SDK ` +
-        'is registered and receives the spans. If they do not reach your collector, add an OTLP exporter to that ' +
-        'SDK. Sentry 8 to 10 register one unless `Sentry.init` has `skipOpenTelemetrySetup: true`.',
-    )
-  }
-
-  /** Loads the libraries that the settings need. @throws HF_CONFIG_INVALID (effect none) */
+  /** Loads the logging library, if all lines go to standard output. */
   async open(): Promise<void> {
-    const { logOutput, export: settings } = this.#settings
-    if (logOutput === 'all' && this.#options.logger === undefined) await this.#stdout.open()
-    this.#reportDisplacedExport()
-    if (settings === undefined) return
-    const { openSpanExport } = await import('./span-export.ts')
-    this.#export = await openSpanExport({
-      settings,
-      resourceOf: (service) => this.resourceOf(service),
-      onFailure: (error) => this.reportFailure('spans', error),
-      onUnavailable: (error) => this.report('spans', error),
-    })
+    if (this.#settings.logOutput === 'all' && this.#options.logger === undefined)
+      await this.#stdout.open()
   }
 
-  /** Sends the remaining spans, for at most 3 seconds. It never rejects. */
+  /** Writes the remaining log lines. */
   async close(): Promise<void> {
-    await this.#export?.close()
     await this.#stdout.flush()
-  }
-
-  /** Returns a service's resource. One name for several services would merge them in every viewer. */
-  resourceOf(service: string): Readonly<Record<string, string>> {
-    const { system, services } = this.#options
-    const { resourceAttributes, serviceName = resourceAttributes['service.name'] } = this.#settings
-    const isAlone = services.length === 1
-    return {
-      'service.namespace': (isAlone ? undefined : serviceName) ?? system,
-      ...(this.#release === undefined ? undefined : { 'service.version': this.#release }),
-      ...resourceAttributes,
-      'service.name': (isAlone ? serviceName : undefined) ?? service,
-    }
-  }
-
-  /** Reports a failed export as an `error` event, at most once per minute. */
-  reportFailure(batch: 'spans' | 'metrics', cause: unknown): void {
-    const nowMs = nodeClock.monotonicMs()
-    if (nowMs < this.#nextFailureReportMs) return
-    this.#nextFailureReportMs = nowMs + FAILURE_INTERVAL_MS
-    const error = new HoldfastError('HF_CALL_NOT_SENT', {
-      detail: `the OpenTelemetry collector did not accept a batch of ${batch}, which is dropped`,
-      fix: 'Check OTEL_EXPORTER_OTLP_ENDPOINT and the collector. Requests are not affected.',
-      cause,
-    })
-    this.report(batch, error)
-  }
-
-  /** Reports an error of an export as an `error` event. */
-  report(batch: 'spans' | 'metrics', error: HoldfastError): void {
-    const [service = this.#options.system] = this.#options.services
-    const operation = batch === 'spans' ? 'trace export' : 'metrics export'
-    const source = { service, operation, traceId: undefined }
-    guardListener(this.onTelemetry, service)({ type: 'error', ...source, code: error.code, error })
   }
 }
 

@@ -30,7 +30,7 @@ import {
 } from './sdk-context.ts'
 
 /** The values of the API's `SpanKind`. */
-export const SDK_SPAN_KINDS: Readonly<Record<SpanKind, OpenTelemetry.SpanKind>> = {
+const SDK_SPAN_KINDS: Readonly<Record<SpanKind, OpenTelemetry.SpanKind>> = {
   internal: 0,
   server: 1,
   client: 2,
@@ -38,8 +38,8 @@ export const SDK_SPAN_KINDS: Readonly<Record<SpanKind, OpenTelemetry.SpanKind>> 
   consumer: 4,
 }
 
-/** The values of the API's `SpanStatusCode`. A library leaves the status of a success unset. */
-export const SDK_STATUS_CODES = { ok: 0, error: 2 } as const
+/** The API's `SpanStatusCode.ERROR`. A library leaves the status of a success unset. */
+const SDK_STATUS_ERROR = 2
 
 /** Creates a tracer that records only while the application has an SDK. */
 export function applicationTracer(service: string): Tracer {
@@ -59,11 +59,8 @@ export function findCallerTrace(): Trace | undefined {
 export class JoiningTracer implements Tracer {
   readonly #output: SpanOutput
   readonly #fallback: Tracer | undefined
-  readonly #onJoin: (() => void) | undefined
 
-  /** `onJoin` is called for each span that goes to the SDK. */
-  constructor(output: SpanOutput, fallback: Tracer | undefined, onJoin?: () => void) {
-    this.#onJoin = onJoin
+  constructor(output: SpanOutput, fallback: Tracer | undefined) {
     this.#output = output
     this.#fallback = fallback
   }
@@ -76,7 +73,6 @@ export class JoiningTracer implements Tracer {
     const { trace: provider, context: manager } = findRegistrations() ?? {}
     if (provider === undefined) return this.#fallback?.start(parent, details)
     try {
-      this.#onJoin?.()
       return this.#startInSdk(provider, manager, parent, details)
     } catch {
       // A sampler or span processor of the application threw. The work continues without a span.
@@ -170,6 +166,6 @@ class SdkSpan extends LocalSpan {
 
 function endSdkSpan(span: OpenTelemetry.Span, errorType: string | undefined): void {
   if (errorType !== undefined)
-    span.setAttribute('error.type', errorType).setStatus({ code: SDK_STATUS_CODES.error })
+    span.setAttribute('error.type', errorType).setStatus({ code: SDK_STATUS_ERROR })
   span.end()
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps counters and histograms in memory, for the Prometheus endpoint, OTLP and simulations.
+ * Keeps counters and histograms in memory, for the Prometheus endpoint and simulations.
  *
  * The OpenTelemetry SDK is not used for this, because it cannot report a histogram before its first
  * value, and it looks up a series by its attributes for every value.
@@ -23,7 +23,7 @@ export interface StoredSeries {
   readonly buckets: number[] | undefined
 }
 
-/** Stores the totals of all series since they were created or reset. */
+/** Stores the totals of all series since they were created. */
 export class MemorySink implements MetricSink {
   readonly series: StoredSeries[] = []
 
@@ -38,14 +38,6 @@ export class MemorySink implements MetricSink {
       let index = 0
       while (value > (BUCKETS_SECONDS[index] ?? Infinity)) index += 1
       buckets[index] = (buckets[index] ?? 0) + 1
-    }
-  }
-
-  /** Sets all totals to zero. */
-  reset(): void {
-    for (const stored of this.series) {
-      stored.sum = 0
-      stored.buckets?.fill(0)
     }
   }
 }

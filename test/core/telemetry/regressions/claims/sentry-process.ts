@@ -4,8 +4,6 @@ import { job, workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
 
-const { isLate = false, ...options } = JSON.parse(process.argv[2] ?? '')
-
 function renderAddress(): never {
   throw new RangeError('The account is locked.')
 }
@@ -18,13 +16,12 @@ const claim = workflow({
   run: async (w) => w.step('pay', () => Sentry.startSpan({ name: 'transfer' }, renderAddress)),
 })
 
-if (!isLate) Sentry.init(options)
+Sentry.init(JSON.parse(process.argv[2] ?? ''))
 const worker = await startWorker({
   jobs: [letter],
   workflows: [claim],
   onError: (error, context) => Sentry.captureException(error, { tags: { ...context } }),
 })
-if (isLate) Sentry.init(options)
 await Sentry.startSpan({ name: 'POST /claims' }, async () => {
   await worker.jobs.enqueue(letter, 'c1')
   await worker.workflows.start(claim, 'c1')

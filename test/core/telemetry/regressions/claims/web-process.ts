@@ -1,10 +1,10 @@
 /** A web process without a worker, which exports its spans with its own SDK. */
 import { connect } from 'holdfast/node'
 import pg from 'pg'
-import { registerSdk } from './sdk.ts'
+import { registerSdk } from '../../../../support/opentelemetry-sdk.ts'
 import { claim, claims, inSpan, letter } from './work.ts'
 
-const provider = registerSdk(process.argv[2] ?? '')
+const sdk = registerSdk(process.argv[2] ?? '')
 const holdfast = connect()
 const tx = new pg.Client(process.env['DATABASE_URL'])
 await tx.connect()
@@ -20,4 +20,4 @@ await Promise.all(
   ),
 )
 await holdfast.workflows.start(claim, 'without a span')
-await Promise.all([tx.end(), provider.shutdown()])
+await Promise.all([tx.end(), sdk.flush()])

@@ -1,0 +1,43 @@
+// Sends traces and metrics to the collector at OTEL_EXPORTER_OTLP_ENDPOINT.
+import { context, diag, DiagConsoleLogger, DiagLogLevel, metrics, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { OTLPMetricExporter } from '@opentelemetry/exporter-metrics-otlp-proto'
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto'
+import {
+  defaultResource,
+  detectResources,
+  envDetector,
+  serviceInstanceIdDetector,
+} from '@opentelemetry/resources'
+import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics'
+import {
+  BatchSpanProcessor,
+  ParentBasedSampler,
+  TraceIdRatioBasedSampler,
+  TracerProvider,
+} from '@opentelemetry/sdk-trace'
+
+// OTEL_SERVICE_NAME names the process. The instance ID keeps the counters of its replicas apart.
+const detectors = [serviceInstanceIdDetector, envDetector]
+const resource = defaultResource().merge(detectResources({ detectors }))
+const sampledFraction = Number(process.env['OTEL_TRACES_SAMPLER_ARG'] || 1)
+
+const tracerProvider = new TracerProvider({
+  resource,
+  sampler: new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(sampledFraction) }),
+  spanProcessors: [new BatchSpanProcessor({ exporter: new OTLPTraceExporter() })],
+})
+const meterProvider = new MeterProvider({
+  resource,
+  readers: [new PeriodicExportingMetricReader({ exporter: new OTLPMetricExporter() })],
+})
+
+diag.setLogger(new DiagConsoleLogger(), DiagLogLevel.ERROR)
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+trace.setGlobalTracerProvider(tracerProvider)
+metrics.setGlobalMeterProvider(meterProvider)
+
+/** Sends the remaining spans and metrics. An unreachable collector does not fail the shutdown. */
+export async function shutdown(): Promise<void> {
+  await Promise.allSettled([tracerProvider.shutdown(), meterProvider.shutdown()])
+}
