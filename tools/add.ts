@@ -37,9 +37,7 @@ export function vendorPackages(folder: string, packages: string): readonly strin
   const dependencies: Record<string, string> = (manifest.dependencies ??= {})
   const devDependencies: Record<string, string> = (manifest.devDependencies ??= {})
   const before = { ...dependencies, ...devDependencies }
-  // Version 0.2 had a package for the console.
-  const ours = [...VENDORED, 'holdfast-console']
-  for (const name of ours) for (const list of [dependencies, devDependencies]) delete list[name]
+  for (const name of VENDORED) for (const list of [dependencies, devDependencies]) delete list[name]
 
   dependencies[RUNTIME] = copyTarball(tarballOf(RUNTIME), packages, folder)
   devDependencies[DEV] = copyTarball(tarballOf(DEV), packages, folder)
@@ -53,9 +51,9 @@ export function vendorPackages(folder: string, packages: string): readonly strin
   if (!/^\/?\.holdfast\/?$/m.test(ignored))
     appendFileSync(join(folder, '.gitignore'), `${/[^\n]$/.test(ignored) ? '\n' : ''}.holdfast/\n`)
 
-  return ours
-    .flatMap((name) => /(?<=^file:(?:\.\/)?)vendor\/[\w.-]+\.tgz$/.exec(before[name] ?? '') ?? [])
-    .filter((path) => ![dependencies[RUNTIME], devDependencies[DEV]].includes(`file:${path}`))
+  return VENDORED.flatMap(
+    (name) => /(?<=^file:(?:\.\/)?)vendor\/[\w.-]+\.tgz$/.exec(before[name] ?? '') ?? [],
+  ).filter((path) => ![dependencies[RUNTIME], devDependencies[DEV]].includes(`file:${path}`))
 }
 
 /** The copy's name has a hash, because a package manager would not notice another build of the same version. */

@@ -284,12 +284,13 @@ if (engines.includes(postgres)) {
 }
 
 testOnEachEngine(
-  'a database with pre-release tables is rejected with instructions',
+  'a database of version 0.2 is refused unchanged, and the error says to upgrade to 0.3',
   async (database) => {
     await migrate(database, [])
-    await database.query(`update hf.migration set name = 'lease_outbox_inbox' where scope = 'hf'`)
-    const isExplained = failsWith('HF_MIGRATION_CHANGED', /pre-release/)
+    await database.query(`delete from hf.migration where scope = 'hf' and number > 2`)
+    const isExplained = failsWith('HF_MIGRATION_INCOMPATIBLE', /upgraded to 0\.3 first/)
     await assert.rejects(migrate(database, []), isExplained)
-    await assert.rejects(migrationStatus(database, []), { fix: /delete the \.holdfast directory/ })
+    await assert.rejects(migrationStatus(database, []), isExplained)
+    assert.equal((await database.query('select from hf.migration')).rows.length, 2)
   },
 )

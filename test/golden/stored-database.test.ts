@@ -5,6 +5,8 @@
  * effects, with their idempotency keys and values, when that same version finishes the work. Never edit either file.
  * When the API changes, adapt the TypeScript files beside them.
  *
+ * `0.3-upgraded.sql` is a database that 0.3 has migrated from 0.2. That converts no rows, so they have older formats.
+ *
  * `RECORD_VERSION=X.Y` records a new version. Also set `TEST_POSTGRES_VERSION` to the oldest one, whose dumps
  * every server can load. Then read the effects: only an attempt that failed or crashed may be repeated.
  */

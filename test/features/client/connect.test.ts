@@ -26,7 +26,7 @@ test('the first call creates the tables, also inside a transaction with an older
   await tx.query('commit')
 
   assert.deepEqual(await app.rows('select count(*)::int from hf.job'), [[3]])
-  const recorded = `select from hf.job_worker union all select from hf.workflow_release union all select from hf.job_declaration`
+  const recorded = `select from hf.job_worker union all select from hf.workflow_start union all select from hf.job_declaration`
   assert.deepEqual(await app.rows(recorded), [])
 
   await using other = await openApplication()

@@ -210,7 +210,7 @@ test('`cancelKey` cancels the key of one tenant', async () => {
   assert.equal(await once('canceled', 'b'), 'for b')
 })
 
-test("0.2 finds a tenant's key, and another tenant's key outlasts it", async () => {
+test("the first tenant's key is in the shared row, and another tenant's key outlasts it", async () => {
   for (const tenant of ['a', undefined, 'b'])
     assert.equal(await once('new', tenant), `for ${tenant}`)
 

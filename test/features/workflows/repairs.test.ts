@@ -275,7 +275,7 @@ suite('a repair', { concurrency: 8 }, () => {
     await run.until('completed')
   })
 
-  test('continues a run that version 0.2 has stored as compensated, and hides new keys from that version', async () => {
+  test('continues a run that version 0.2 has stored as compensated', async () => {
     const vendor = new Vendor(/pay/)
     const run = await afterOutage('failed', vendor, {
       main: (w) => w.step('pay', vendor.pay('pay'), PIVOT),
@@ -289,10 +289,22 @@ suite('a repair', { concurrency: 8 }, () => {
     await run.until('compensated')
     assert.equal((await run.retry(BULK)).steps[0]?.change, 'renewed')
     await run.until('completed')
-    const stored = `select checkpoint->'entries'->0->>'target' as target from hf.job where run_id = $1`
-    assert.deepEqual((await rig.db.query(stored, [run.target.id])).rows, [
-      { target: ' (repaired)' },
-    ])
+  })
+
+  test('continues a step whose target version 0.3 has marked as repaired', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('failed', vendor, {
+      main: (w) => w.step('pay', vendor.pay('pay'), PIVOT),
+    })
+    await rig.db.query(
+      `update hf.job
+       set checkpoint = jsonb_set(checkpoint::jsonb, '{entries,0,target}', '" (repaired)"')::json
+       where run_id = $1`,
+      [run.target.id],
+    )
+    await run.retry(BULK)
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['pay'])
   })
 
   test('corrects a result with an audit entry, until a pivot has used it', async () => {

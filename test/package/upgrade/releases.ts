@@ -1,11 +1,15 @@
 /** Builds the previous minor version from the repository's history, and installs the application with each version. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { VENDORED } from '../../../packages/create-holdfast/src/manifest.ts'
 import { emptyProject, type Project, ROOT } from '../project.ts'
 
-/** When you change this, also adapt `app/versions.ts` and the list of packages in `installReleases`. */
-const PREVIOUS = { version: '0.2.0', commit: '40f208506ec2f7a1ab111137c5282937cfb00de7' }
+const PREVIOUS = { version: '0.3.0', commit: '103447cf2afd421a6309430fc3284acb739f3853' }
+
+/** The development dependencies of the previous version that its build and `test/combined` need. */
+const NEEDED_PACKAGES = ['@types/node', 'esbuild', 'rolldown', 'typescript', 'zod']
 
 export type Release = 'previous' | 'current'
 
@@ -18,8 +22,17 @@ export async function buildPreviousVersion(): Promise<string> {
       'In a shallow clone, run `git fetch --unshallow`. In GitHub Actions, check out with `fetch-depth: 0`.',
   )
   const checkout = emptyProject()
-  await checkout.run(`git -C '${ROOT}' archive ${commit} | tar -x
-    npm ci --ignore-scripts --no-audit`)
+  await checkout.run(`git -C '${ROOT}' archive ${commit} | tar -x`)
+  editJson(join(checkout.folder, 'package.json'), 'devDependencies', (all) =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => NEEDED_PACKAGES.includes(name))),
+  )
+  // The types of the other packages are missing. The emitted JavaScript does not depend on them.
+  editJson(join(checkout.folder, 'tsconfig.json'), 'compilerOptions', (all) => ({
+    ...all,
+    noCheck: true,
+  }))
+  // The lock file still decides the versions.
+  await checkout.run('npm install --ignore-scripts --no-audit')
   await checkout.run('npm run pack')
   return checkout.folder
 }
@@ -32,10 +45,17 @@ export async function installReleases(checkout: string): Promise<Record<Release,
     mkdir vendor && cp '${checkout}'/*.tgz vendor
     echo '{ "name": "shop", "type": "module" }' > package.json
     npm install --no-audit ${runtime}@${vendored('')} pg@8 zod@4
-    npm install --no-audit --save-dev ${dev}@${vendored('-dev')} ${vendored('-console')}`)
+    npm install --no-audit --save-dev ${dev}@${vendored('-dev')}`)
   await current.run(`cp -a '${previous.folder}/.' .
-    npm --prefix '${ROOT}' run add -- . --packages '${ROOT}'`)
+    npm --prefix '${ROOT}' run add -- . --packages '${ROOT}'
+    cmp node_modules/holdfast/package.json '${ROOT}/packages/holdfast/package.json'`)
   return { previous, current }
+}
+
+/** Replaces one member of the object in a JSON file. */
+function editJson(file: string, member: string, edit: (value: object) => object): void {
+  const json = JSON.parse(readFileSync(file, 'utf8'))
+  writeFileSync(file, JSON.stringify({ ...json, [member]: edit(json[member]) }))
 }
 
 function vendored(suffix: string): string {

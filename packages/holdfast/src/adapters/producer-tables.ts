@@ -162,7 +162,7 @@ async function findExistingSchema(
   job: Subject['job'],
 ): Promise<string | undefined> {
   if ((await executor.query(USABLE_SCHEMAS_SQL, [])).rows.length === 0) return undefined
-  return (await findSchema(executor, job && { service: undefined, job: job.name })).schema
+  return findSchema(executor, job && { service: undefined, job: job.name })
 }
 
 /** A role that may not read the record of migrations could not apply any. */

@@ -30,6 +30,9 @@ export const REINITIALIZED_MESSAGE =
 /** A SQL condition: the records of the core's migrations are missing. */
 export const IS_UNRECORDED_SQL = `not exists (select from hf.migration where scope = 'hf')`
 
+const NO_MANIFEST =
+  'hf.manifest() is missing. If this is an empty schema of Holdfast 0.2, upgrade it to 0.3 first'
+
 const HAS_TABLES = `
   select 1 as found
   where to_regclass('hf.migration') is not null
@@ -94,8 +97,9 @@ function runningIdentities(): string {
 export async function inspectUnrecorded(executor: Executor): Promise<UnrecordedSchema | undefined> {
   for (const text of [HAS_TABLES, `select 1 as found where ${IS_UNRECORDED_SQL}`])
     if ((await executor.query(text, [])).rows.length === 0) return undefined
+  const manifest = await readManifest(executor)
+  if (manifest === undefined) return { state: 'incomplete', reason: NO_MANIFEST }
   const objects = await listObjects(executor)
-  const manifest = await readManifest(executor, objects)
   const missing = manifest.objects.find((name) => !objects.includes(name))
   const reason =
     missing === undefined ? await findSignOfRestore(executor) : `hf.${missing} is missing`

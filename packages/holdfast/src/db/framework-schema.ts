@@ -57,6 +57,12 @@ const MAYBE_EMPTIED_SQL = `
     and case when relnamespace::regnamespace::text ~ '^hf(_|$)' then pg_relation_size(oid) = 0 end
     and current_setting('transaction_read_only') = 'off'`
 
+const OUTDATED_SQL = `
+  -- The schemas that lack a function which version 0.3 has added.
+  select name
+  from (${USABLE_SCHEMAS_SQL}) as usable
+  where to_regproc(name || '.notify_at_commit') is null`
+
 // Lists are read as JSON text, because an application's driver can have its own type parsers.
 const SELECT_SCHEMAS = `
   select ${SERVICE_SCHEMA_SQL} as own, to_json(array(${USABLE_SCHEMAS_SQL}))::text as usable,
@@ -64,9 +70,7 @@ const SELECT_SCHEMAS = `
     to_json(array(${MAYBE_EMPTIED_SQL}))::text as emptied, ${FIRST_ON_PATH} as path,
     current_setting('search_path') as search,
     (select count(*) from pg_catalog.pg_namespace where nspname ~ '^hf(_|$)')::text as total,
-    to_json(array(
-      select pronamespace::regnamespace::text from pg_catalog.pg_proc where proname = 'notify_at_commit'
-    ))::text as notifying`
+    to_json(array(${OUTDATED_SQL}))::text as outdated`
 
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
@@ -99,16 +103,9 @@ interface Schemas {
   readonly hasOwnPath: boolean
   /** Those that may be emptied, and that this executor has not marked yet. */
   readonly unmarked: Set<string>
-  /** Those that have `hf.notify_at_commit`. */
-  readonly notifying: readonly string[]
+  /** Those that version 0.3 has not migrated. */
+  readonly outdated: readonly string[]
   readonly searchPath: string
-}
-
-/** The schema that has the wanted tables. */
-export interface FoundSchema {
-  readonly schema: string
-  /** False if it was last migrated by version 0.2. Workers then find new work by polling. */
-  readonly canNotify: boolean
 }
 
 const schemasByExecutor = new WeakMap<Executor, Schemas>()
@@ -132,8 +129,7 @@ export function recallSchema(
   const schemas = schemasByClient.get(clientOf(executor))
   if (schemas === undefined) return undefined
   const schema = chooseSchema(schemas, wanted)
-  if (typeof schema !== 'string' || !schemas.notifying.includes(schema)) return undefined
-  return { schema, searchPath: schemas.searchPath }
+  return typeof schema === 'string' ? { schema, searchPath: schemas.searchPath } : undefined
 }
 
 /** Makes the next transaction of the executor's client look the schema up. */
@@ -152,21 +148,34 @@ export function inFrameworkSchema(executor: Executor, wanted?: WantedTables): Ex
       const schema = executor['~schema']
       if (schema !== undefined) return executor.query<Row>(qualify(text, schema), params)
       return findSchema(executor, wanted).then((found) =>
-        executor.query<Row>(qualify(text, found.schema), params),
+        executor.query<Row>(qualify(text, found), params),
       )
     },
   }
 }
 
-/** Chooses the schema, and prepares it for writes if it is emptied. @throws HF_CONFIG_INVALID (effect none) */
-export async function findSchema(executor: Executor, wanted?: WantedTables): Promise<FoundSchema> {
-  if (executor['~schema'] !== undefined) return { schema: executor['~schema'], canNotify: true }
+/**
+ * Chooses the schema, and prepares it for writes if it is emptied.
+ *
+ * @throws HF_CONFIG_INVALID, HF_MIGRATION_INCOMPATIBLE (effect none)
+ */
+export async function findSchema(executor: Executor, wanted?: WantedTables): Promise<string> {
+  if (executor['~schema'] !== undefined) return executor['~schema']
   const schemas = schemasByExecutor.get(executor) ?? (await readSchemas(executor))
   const schema = chooseSchema(schemas, wanted)
   if (typeof schema !== 'string') throw schema
+  if (schemas.outdated.includes(schema)) throw outdatedSchemaError()
   if (schemas.unmarked.delete(schema))
     await markIfEmptied({ query: (text, params) => executor.query(qualify(text, schema), params) })
-  return { schema, canNotify: schemas.notifying.includes(schema) }
+  return schema
+}
+
+/** Creates the error for tables that version 0.3 has not migrated. */
+export function outdatedSchemaError(): HoldfastError {
+  return new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
+    detail: 'the tables are from Holdfast 0.2 or earlier, and must be upgraded to 0.3 first',
+    fix: 'Run `holdfast migrate` with version 0.3, and deploy 0.3 to all instances. Then deploy this version (docs/operate/upgrades.md).',
+  })
 }
 
 async function readSchemas(executor: Executor): Promise<Schemas> {
@@ -178,7 +187,7 @@ async function readSchemas(executor: Executor): Promise<Schemas> {
     emptied = '[]',
     path = 'public',
     search = '',
-    notifying = '[]',
+    outdated = '[]',
     total,
   } = rows[0] ?? {}
   const [first, ...others]: string[] = JSON.parse(usable)
@@ -193,11 +202,11 @@ async function readSchemas(executor: Executor): Promise<Schemas> {
     owners: owners.filter((each) => !isForOtherPath(each, path)),
     hasOwnPath: path !== '$user',
     unmarked,
-    notifying: JSON.parse(notifying),
+    outdated: JSON.parse(outdated),
     searchPath: search,
   }
   schemasByExecutor.set(executor, found)
-  if (total === '1') schemasByClient.set(clientOf(executor), found)
+  if (total === '1' && found.outdated.length === 0) schemasByClient.set(clientOf(executor), found)
   else forgetSchema(executor)
   return found
 }

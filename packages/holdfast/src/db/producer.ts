@@ -13,7 +13,6 @@ import type { Executor } from './connection.ts'
 import {
   DEFAULT_SCHEMA,
   findSchema,
-  type FoundSchema,
   forgetSchema,
   qualify,
   recallSchema,
@@ -32,7 +31,7 @@ export class Producer implements Executor {
   readonly #executor: Executor
   readonly #wanted: WantedTables
   readonly #channel: string
-  #found: FoundSchema | undefined
+  #schema: string | undefined
   #hasNotified = false
 
   /** The payload of the notification on `channel` is `wanted.job`, or else empty. */
@@ -44,8 +43,8 @@ export class Producer implements Executor {
 
   async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
     if (text.includes(PRODUCER_CONDITION)) return this.#write(text, params, this.#wanted.job ?? '')
-    this.#found ??= await findSchema(this.#executor, this.#wanted)
-    return this.#executor.query(qualify(text, this.#found.schema), params)
+    this.#schema ??= await findSchema(this.#executor, this.#wanted)
+    return this.#executor.query(qualify(text, this.#schema), params)
   }
 
   /** Requests a notification for all names, unless a statement with `PRODUCER_CONDITION` has requested one. */
@@ -62,7 +61,7 @@ export class Producer implements Executor {
       return this.#executor.query(qualify(replaced, schema), [...params, ...more])
     }
     const notify = `hf.notify_at_commit('${this.#channel}', $${params.length + 1}::text)`
-    const recalled = this.#found ? undefined : recallSchema(this.#executor, this.#wanted)
+    const recalled = this.#schema ? undefined : recallSchema(this.#executor, this.#wanted)
     if (recalled !== undefined) {
       const { schema, searchPath } = recalled
       const condition = `case
@@ -74,11 +73,11 @@ export class Producer implements Executor {
         throw error
       })
       if (result.rowCount > 0) {
-        this.#found = { schema, canNotify: true }
+        this.#schema = schema
         return result
       }
     }
-    const { schema, canNotify } = (this.#found ??= await findSchema(this.#executor, this.#wanted))
-    return canNotify ? run(schema, notify, payload) : run(schema, 'true')
+    this.#schema ??= await findSchema(this.#executor, this.#wanted)
+    return run(this.#schema, notify, payload)
   }
 }

@@ -32,8 +32,8 @@ comment on table  hf.migration          is 'Migrations that have been applied to
 comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> for one of its features, service for the service''s tables';
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
-/** The names of the first migration in pre-release versions, whose tables cannot be upgraded. */
-export const PRERELEASE_MIGRATION_NAMES: readonly string[] = ['lease_outbox_inbox', 'initial']
+/** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
+export const CORE_MIGRATIONS_MIN = 5
 
 /**
  * The core's migrations. Never edit a released migration; add a new one. It must stay

@@ -17,8 +17,8 @@
  *       affect completed work.
  *   T6. Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did not record
  *       for whom it stored a key, so such a key counts for everyone until it expires.
- *   T7. The first tenant to use a key stores it in the row that version 0.2 reads, so the two versions can run
- *       side by side. Each further tenant gets a row of its own, after that first transaction has ended.
+ *   T7. The first tenant to use a key stores it in a row whose ID depends only on the key. Each further
+ *       tenant gets a row of its own, after that first transaction has ended.
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */

@@ -28,7 +28,7 @@ const TRUNCATE_ALL = `do $$ begin for attempt in 1..10 loop begin
     return;
   exception when deadlock_detected then null; end; end loop; raise 'always deadlocked'; end $$`
 
-const SCHEMA_OF_0_2 = readFileSync('test/golden/stored-database/0.2.sql', 'utf8').replaceAll(
+const THREE_SCHEMAS = readFileSync('test/golden/stored-database/0.3.sql', 'utf8').replaceAll(
   /^INSERT INTO .*/gm,
   '',
 )
@@ -109,12 +109,8 @@ describe('an emptied schema', { concurrency: 4 }, () => {
     await waitForGreeting(url, 'grace')
   })
 
-  test('a schema of version 0.2, which has no manifest, starts if it is complete', async () => {
-    const url = await load(
-      `${SCHEMA_OF_0_2}; ${GREETED}; alter index hf.job_unique rename to other`,
-    )
-    await assertRefused(url, /hf.job_unique is missing/)
-    await queryOnce(url, 'alter index hf.other rename to job_unique')
+  test('a worker and a service start on a copy with several schemas', async () => {
+    const url = await load(`${THREE_SCHEMAS}; ${GREETED}`)
     // Nothing says yet which of the three schemas has the job.
     await assert.rejects(
       withPrismaJobs(url, (jobs) => jobs.enqueue(greet, 'ada')),
@@ -126,7 +122,7 @@ describe('an emptied schema', { concurrency: 4 }, () => {
 
     await waitForGreeting(url, 'ada')
     await using orders = open(connectPostgres({ url, schemaName: 'orders' }))
-    await migrate(orders, numbered('create table receipt ()'), { baseline: '0001_change' })
+    await migrate(orders, [])
     assert.deepEqual(await column(orders, 'select edge from hf.active_subscription'), [])
   })
 
@@ -179,6 +175,7 @@ describe('an emptied schema', { concurrency: 4 }, () => {
       [/hf.job_rate is missing/, ...rename('table hf.', 'job_rate')],
       [/hf.job_unique is missing/, ...rename('index hf.', 'job_unique')],
       [/hf.fence\(\) is missing/, ...rename('function hf.', 'fence')],
+      [/hf.manifest\(\) is missing.*upgrade it to 0\.3/, ...rename('function hf.', 'manifest')],
       [/hf.job.job_ended is missing/, ...rename('trigger ', 'job_ended', 'on hf.job')],
       [
         /primary key of hf.inbox/,

@@ -67,11 +67,19 @@ test('a remembered schema is not used once there is a second one', async () => {
   assert.deepEqual((await client.query('select input from hf_app.job')).rows, [{ input: 2 }])
 })
 
-test('before the migration, a run starts and an enqueue says what to do', async () => {
+test('before the migration of the tables of jobs, an enqueue says what to do', async () => {
+  await using rig = await openProducers()
+  const client = await rig.connect()
+  await client.query('drop function hf.enqueue_jobs')
+  await assert.rejects(enqueue(autocommit(client)), { fix: /holdfast migrate/ })
+  await assert.rejects(drizzle(client).transaction(enqueue), { fix: /holdfast migrate/ })
+})
+
+test('tables of version 0.2 get no work, and the error says to upgrade to 0.3', async () => {
   await using rig = await openProducers()
   const client = await rig.connect()
   await client.query('drop function hf.enqueue_jobs, hf.notify_at_commit, hf.is_only_schema')
-  for (const id of ['a', 'b']) await holdfast.in(autocommit(client)).workflows.start(trial, id)
-  await assert.rejects(enqueue(autocommit(client)), { fix: /holdfast migrate/ })
-  await assert.rejects(drizzle(client).transaction(enqueue), { fix: /holdfast migrate/ })
+  const refusal = { code: 'HF_MIGRATION_INCOMPATIBLE', message: /upgraded to 0\.3 first/ }
+  await assert.rejects(holdfast.in(autocommit(client)).workflows.start(trial, 'a'), refusal)
+  await assert.rejects(enqueue(autocommit(client)), refusal)
 })

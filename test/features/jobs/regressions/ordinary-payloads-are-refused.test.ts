@@ -141,7 +141,11 @@ for (const engine of engines) {
     const { rows } = await rig.db.query<{ step: string; key: string }>(
       `select parent->>'key' as step, context->>'idempotencyKey' as key from hf.job where name = 'child'`,
     )
-    assert.equal(rows[0]?.key, deriveKey(rows[0]?.step, 0, JSON.stringify(at)), 'the key of 0.2')
+    assert.equal(
+      rows[0]?.key,
+      deriveKey(rows[0]?.step, 0, JSON.stringify(at)),
+      'the key of earlier versions',
+    )
   })
 
   test(`distinct keys stay distinct, and any delay is accepted, on ${engine.name}`, async () => {

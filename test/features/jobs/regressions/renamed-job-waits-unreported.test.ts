@@ -43,7 +43,7 @@ test('the doctor names due work without a live worker, and its fixes work', asyn
   const declared = await checkAfter(/`(delete .+?)`/.exec(due)?.[1] ?? assert.fail(due))
   assert.match(declared, /^unknown: no live worker declares the job 'sendReceipt' [^;]+$/)
 
-  // A worker of 0.2 sends no heartbeat.
+  // A worker that is draining sends no heartbeat.
   const leased = await checkAfter(`insert into hf.job (name, tenant, id, status, wake_at)
     values ('sendReceipt', '', gen_random_uuid(), 'running', now() + interval '1 hour')`)
   assert.match(leased, /^pass/)

@@ -74,8 +74,7 @@ test('the target takes over the subscriptions and settings that it has missed', 
     'a',
     `insert into hf.subscription values ('wallets>early', 'wallets.deposited');
      insert into hf.idempotency_scope values ('wallets.removed', 'caller');
-     insert into hf.workflow_start values ('workflow:bonus', 'earlier', '1', null, '[]');
-     insert into hf.workflow_release values ('earlier', '{bonus}')`,
+     insert into hf.workflow_start values ('workflow:bonus', 'earlier', '1', null, '[]')`,
   )
   const late = `insert into hf.subscription values ('wallets>late', 'wallets.deposited')`
   const { id } = await rig.start(REQUEST)
@@ -98,7 +97,6 @@ test('the target takes over the subscriptions and settings that it has missed', 
   )
   for (const rows of [
     '* from hf.idempotency_scope',
-    'hash, workflows from hf.workflow_release',
     `name, id, runs from hf.workflow_start where source = 'earlier'`,
   ]) {
     const select = `select each::text from (select ${rows}) as each order by 1`

@@ -1,5 +1,8 @@
 /** The effects by which the test judges: requests to the vendor, and rows. No constraint hides a duplicate. */
-import { release, schedule } from './versions.ts'
+import { schedule } from 'holdfast'
+
+/** Either 'previous' or 'current'. */
+export const release = process.env.RELEASE
 
 /** Outlasts the vendor's outage. */
 export const PATIENT = { maxAttempts: 1_000, maxDelay: '3s' }

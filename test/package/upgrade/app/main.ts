@@ -3,8 +3,8 @@ import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
 import { serve, startWorker } from 'holdfast/node'
 import pg from 'pg'
+import { release } from './effects.ts'
 import { shop } from './services/system.ts'
-import { clientIn, release } from './versions.ts'
 import * as work from './worker/jobs.ts'
 
 const { task, serial, parked, digest, waiting } = work
@@ -59,7 +59,7 @@ createServer(async (request, response) => {
   const [, route, order] = request.url.split('/')
   const connection = await pool.connect()
   await connection.query('begin')
-  const result = await routes[route](clientIn(worker, connection), order)
+  const result = await routes[route](worker.in(connection), order)
   await connection.query('commit')
   connection.release()
   response.end(JSON.stringify(result?.value))

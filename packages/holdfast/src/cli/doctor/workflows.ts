@@ -8,7 +8,7 @@ import type { Service } from '../../model/index.ts'
 import { plural } from '../format.ts'
 import { type CheckResult, fail, fromError, pass, runCheck } from './check.ts'
 
-const HAS_TABLES = `select where to_regclass('hf.workflow_release') is not null`
+const HAS_TABLES = `select where to_regclass('hf.workflow_start') is not null`
 
 /** Fails if this release would refuse to start or would park runs. A database without the tables of workflows has no result. */
 export async function checkWorkflows(

@@ -14,12 +14,15 @@
  *   F4. A migration that breaks older versions has a name that ends in `_needs_N`. A version that
  *       lacks migration N of that scope refuses the database.
  *   F5. Such a migration is refused while N is pending too, because a version without N may be running.
+ *   F6. A database of version 0.2 is refused, because this version cannot run beside that one. A new
+ *       database never looks like one, because the core's migrations commit together (U4).
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Executor } from '../connection.ts'
 import type { Transaction } from '../database.ts'
+import { outdatedSchemaError } from '../framework-schema.ts'
 import { incompleteRestoreError } from '../restore.ts'
-import { CORE_MIGRATIONS, PRERELEASE_MIGRATION_NAMES } from '../schema.ts'
+import { CORE_MIGRATIONS, CORE_MIGRATIONS_MIN } from '../schema.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
 import { type AppliedMigrations, readApplied, readAppliedIfAny } from './migration-table.ts'
 import { fileNameOf, type Migration } from './migration.ts'
@@ -82,8 +85,8 @@ export function compareFramework(
   records: AppliedMigrations,
   features: readonly FeatureTables[],
 ): FrameworkStatus {
-  const [first] = records.get(CORE_SCOPE) ?? []
-  if (PRERELEASE_MIGRATION_NAMES.includes(first?.name ?? '')) throw prereleaseSchemaError()
+  const core = records.get(CORE_SCOPE)
+  if (core !== undefined && core.length < CORE_MIGRATIONS_MIN) throw outdatedSchemaError()
   const wanted = new Map([[CORE_SCOPE, CORE_MIGRATIONS]])
   for (const each of features) {
     const scope = featureScope(each)
@@ -164,12 +167,4 @@ async function assertNoFrameworkTables(tx: Transaction): Promise<void> {
   const { rows } = await tx.query(`select where to_regclass('hf.outbox') is not null`)
   if (rows.length > 0)
     throw incompleteRestoreError('hf.migration is empty, although the tables exist')
-}
-
-function prereleaseSchemaError(): HoldfastError {
-  return new HoldfastError('HF_MIGRATION_CHANGED', {
-    detail:
-      'The tables in schema hf were created by a pre-release version of Holdfast and cannot be upgraded.',
-    fix: 'For a development database, delete the .holdfast directory and start again. On a PostgreSQL server, drop and recreate the database. Both delete all of its data.',
-  })
 }

@@ -6,7 +6,6 @@
  */
 import type { Executor } from '../connection.ts'
 import type { Transaction } from '../database.ts'
-import { MIGRATIONS_OF_0_2 } from './manifest-of-0.2.ts'
 import type { MigrationRecord } from './migration-history.ts'
 import { readApplied } from './migration-table.ts'
 
@@ -65,26 +64,12 @@ export async function listObjects(executor: Executor): Promise<readonly string[]
   return (await executor.query<{ name: string }>(SELECT_OBJECTS, [])).rows.map(({ name }) => name)
 }
 
-/** Returns the manifest of a schema that has `objects`. A schema without one was last migrated by version 0.2. */
-export async function readManifest(
-  executor: Executor,
-  objects: readonly string[],
-): Promise<Manifest> {
-  const stored = await readStored(executor)
-  if (stored !== undefined) return stored
-  const applied = MIGRATIONS_OF_0_2.filter(
-    ({ scope, creates }) =>
-      scope === 'hf' || creates.split(/\s+/).some((name) => objects.includes(name)),
-  )
-  return { migrations: applied, objects: applied.flatMap(({ creates }) => creates.split(/\s+/)) }
-}
-
 /**
  * Returns a trigger of the manifest that no longer exists. Without it statements still succeed, but work may
  * never start.
  */
 export async function findMissingTrigger(executor: Executor): Promise<string | undefined> {
-  const triggers = (await readStored(executor))?.objects.filter((name) => name.includes('.'))
+  const triggers = (await readManifest(executor))?.objects.filter((name) => name.includes('.'))
   if (triggers === undefined) return undefined
   const objects = await listObjects(executor)
   return triggers.find((name) => !objects.includes(name))
@@ -101,7 +86,7 @@ export async function updateManifest(tx: Transaction): Promise<void> {
     .flatMap(([scope, records]) =>
       records.map(({ number, name, checksum }) => ({ scope, number, name, checksum })),
     )
-  if (JSON.stringify(migrations) === JSON.stringify((await readStored(tx))?.migrations)) return
+  if (JSON.stringify(migrations) === JSON.stringify((await readManifest(tx))?.migrations)) return
   const [writable] = (await tx.query<{ owner: string }>(SELECT_OWNER_IF_WRITABLE)).rows
   if (writable === undefined) return
   // Short lines keep the diffs of a committed dump small. Without a dollar sign, no name can end the quotes.
@@ -117,8 +102,8 @@ export async function updateManifest(tx: Transaction): Promise<void> {
     alter function ${tx.schema}.manifest() owner to ${writable.owner}`)
 }
 
-/** Reads the function's source, which needs no privilege. */
-async function readStored(executor: Executor): Promise<Manifest | undefined> {
+/** Returns the manifest, if the schema has one. It reads the function's source, which needs no privilege. */
+export async function readManifest(executor: Executor): Promise<Manifest | undefined> {
   const [row] = (await executor.query<{ body: string }>(SELECT_BODY, [])).rows
   const json = row?.body.split(QUOTE)[1]
   return json === undefined ? undefined : JSON.parse(json)

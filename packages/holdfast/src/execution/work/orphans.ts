@@ -104,7 +104,7 @@ export function selectOverdue(table: string, name: string, statuses: readonly st
 
 /**
  * Returns a query for the items with a name that are running under an unexpired lease. They prove that a worker is live
- * even if it sends no heartbeat, because it is draining or runs Holdfast 0.2.
+ * even if it sends no heartbeat, because it is draining.
  */
 export const selectLeased = (table: string, name: string): string => `
   select version

@@ -14,8 +14,7 @@
  *       over a backlog, that backlog costs it nothing, and it cannot delay the workers that can run it.
  *
  * Rejected: with only a filter on `version`, every claim would read the newer backlog again. Postponing
- * the turns would also hide them from newer workers. Putting each item in its version's line at once
- * would hide it from the workers of Holdfast 0.2, which read only the main line.
+ * the turns would also hide them from newer workers.
  */
 import { USE_TURN_ORDER_INDEX } from '../../db/index.ts'
 

@@ -78,8 +78,7 @@ export interface WorkflowSummary extends RunName {
   readonly key: string
   /** Up to ten steps in progress. */
   readonly steps: readonly string[]
-  /** An instance of version 0.2 omits it. */
-  readonly progress?: JobProgress | null
+  readonly progress: JobProgress | null
   /** The last error of a step in progress, or why the run is parked or was compensated. */
   readonly error: string | null
   readonly stuckReason: string | null

@@ -9,8 +9,8 @@ export const CANNOT_CONTINUE = 'This release cannot continue the run. '
 /**
  * True for a row of `hf.job` from when its run is parked until a worker continues it or an operator retries it.
  *
- * A save that parks a run notes its own number in the checkpoint. A flag would not do, because a worker of version 0.2
- * copies the fields that it does not know. The reason identifies the misfits that are parked without such a save.
+ * A save that parks a run notes its own number in the checkpoint. The reason identifies the misfits that are
+ * parked without such a save.
  */
 export const IS_PARKED_SQL: string = `(case
   when status = 'parked' then true

@@ -2,7 +2,7 @@
  * Makes a replay give the function the values that it received the first time, whatever their schemas return now.
  * The same rule applies to the input, to events, and to the results of steps, calls and jobs.
  *
- * A value is stored unparsed, because upcasters and version 0.2 read that form. Beside it, the journal records how
+ * A value is stored unparsed, because upcasters read that form. Beside it, the journal records how
  * the value that the function received differed from it. Usually it did not, so the record has a few bytes.
  *
  * Invariants:

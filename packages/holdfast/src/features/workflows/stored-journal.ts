@@ -1,9 +1,8 @@
 /**
  * Converts the states of `states.ts` to and from the JSON in the database.
  *
- * Workers of version 0.2 read and write the same rows during a rolling upgrade and after a rollback. The JSON therefore
- * keeps their layout, in which a state follows from the fields that are present. A stored tag would not help, because
- * those workers would change the fields and keep the tag. Only this file and SQL statements know the layout.
+ * In the JSON, a state follows from the fields that are present. That layout cannot change, because the previous minor
+ * version reads and writes the same rows during an upgrade. Only this file and SQL statements know it.
  */
 import type { AttemptRecord } from '../../execution/work/index.ts'
 import { type Header, Journal } from './journal.ts'
@@ -80,11 +79,7 @@ export interface Checkpoint extends Header, StoredPhase {
 /** The fields that a save adds to the journal. */
 export type SaveFields = Pick<Checkpoint, 'digest' | 'parkedBySave' | 'savedBy' | 'traceparent'>
 
-/**
- * Follows the stored `target` of a step with a later generation. Version 0.2 would run such a step with the key of the
- * effect that was undone. It does not find this target in the function, and so leaves the run to a newer worker.
- * Only for a call does it derive the key from the generation.
- */
+/** Version 0.3 has appended this to the stored `target` of a repaired step. It is not a part of the target. */
 const REPAIRED = ' (repaired)'
 
 /** Parses a checkpoint, and the JSON array of the archived entries. */
@@ -168,7 +163,7 @@ function readEntry(stored: StoredEntry): Entry {
   const step = {
     ...readAttempts(stored),
     history: stored.history,
-    // Version 0.2 gives a wait a setback for an event that it cannot read.
+    // Version 0.2 has given a wait a setback for an event that it could not read.
     setback: undo === undefined && kind !== 'wait' ? stored.setback : undefined,
     ...(readOutcome(stored) ??
       (undo === undefined ? readProgress(stored) : { state: 'stopped' as const })),
@@ -274,8 +269,7 @@ function toStoredEntry(entry: Entry): StoredEntry {
     position: entry.position,
     startedAtMs: entry.startedAtMs,
     received: entry.received,
-    target:
-      generation > 0 && entry.kind !== 'call' ? (entry.target ?? '') + REPAIRED : entry.target,
+    target: entry.target,
     generation: generation || undefined,
     assumed: assumptionOf(entry),
     history: step.history,

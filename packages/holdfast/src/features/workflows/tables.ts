@@ -63,7 +63,7 @@ begin
 end $$;
 `
 
-// This replaces `hf.workflow_release`, which only workers of version 0.2 still use.
+// This replaces `hf.workflow_release`, which is no longer used. Version 0.3 still needs that table to exist.
 const STARTS = `
 create table hf.workflow_start (
   name       text not null,

@@ -9,8 +9,7 @@
  *       starts a pivot afterward.
  *   T2. Children are locked before their parent, as they are when a child ends and wakes its parent.
  *
- * The alternative is that each pivot updates its ancestors. All payments of a batch would then wait for one row, and
- * the pivots that version 0.2 has recorded would be missed.
+ * The alternative is that each pivot updates its ancestors. All payments of a batch would then wait for one row.
  */
 import { assert } from '../../base/errors/index.ts'
 import { CANCEL_SQL, CRASHES_PARKED } from '../../execution/work/index.ts'

@@ -2,7 +2,7 @@
  * Converts the values that a run stores to and from text.
  *
  * A result is plain data, like any value without a schema. Its text is JSON in which a tag such as `{"~date": …}`
- * stands for what JSON would change. That differs from `stored-json.ts`, because version 0.2 replays the same journals.
+ * stands for what JSON would change. That differs from `stored-json.ts`, because stored journals already use the tags.
  */
 import { types } from 'node:util'
 import { isHoldfastError } from '../../base/errors/index.ts'

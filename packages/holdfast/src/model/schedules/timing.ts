@@ -1,8 +1,7 @@
 /**
  * When a schedule is due, and the text in which that is stored (ADR 0125).
  *
- * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow. Version 0.2 rejects
- * any text with a colon, so it reports a schedule that it would misread and leaves its slots to a newer worker.
+ * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow.
  */
 import { CronSlots, type Duration, IntervalSlots, type Slots } from '../../base/time/index.ts'
 import { assertOneOf, invalidDeclaration, optionMs } from '../options.ts'

@@ -37,7 +37,7 @@ export function holdsSecret(schema: Schema, json: unknown, parsed: unknown = jso
 
 function findSecretNames(schema: Schema): ReadonlySet<string> | 'unknown' {
   const root = shapeOf(schema) ?? ANY
-  // Version 0.2 did not know the fields of a Zod 3 schema, and its stored hashes must still match.
+  // Stored hashes were made without knowing the fields of a Zod 3 schema, and must still match.
   if (root === ANY || isZod3(schema)) return 'unknown'
   const names = new Set<string>()
   const seen = new Set([root])

@@ -203,7 +203,7 @@ export function capture(schema: Schema, value: unknown, destination: Destination
 
 /**
  * Copies the part of a value from which an idempotency key is derived. With Zod 3 that includes the
- * undeclared fields, because the keys that version 0.2 has sent must not change.
+ * undeclared fields, because the keys that have been sent must not change.
  */
 export function captureForKey(schema: Schema, value: unknown, destination: Destination): Captured {
   if (isZod3(schema)) {

@@ -105,7 +105,7 @@ test('the depth and the expansion of shared references are bounded', async () =>
   }
 })
 
-test('T1: JSON has the text of version 0.2, and is read unchanged even if it imitates a mark', async () => {
+test('T1: JSON is stored as it is, and is read unchanged even if it imitates a mark', async () => {
   const imitation = fc.constantFrom(
     '12',
     'NaN',
@@ -127,7 +127,7 @@ test('T1: JSON has the text of version 0.2, and is read unchanged even if it imi
   )
 })
 
-test('T2: version 0.2 reads a date and a bigint as strings', async () => {
+test('T2: a reader that ignores marks gets a date and a bigint as strings', async () => {
   for (const schema of [UNTYPED, z.object({ at: z.date(), id: z.any() })])
     assert.deepEqual(JSON.parse((await write(schema, { at, id: 7n })) ?? ''), {
       at: at.toISOString(),

@@ -6,9 +6,8 @@
  * '12' is `"12"`.
  *
  * Invariants:
- *   T1. `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate a mark,
- *       and text that version 0.2 has stored has none.
- *   T2. A reader that ignores marks, such as version 0.2 or the console, sees the same structure,
+ *   T1. `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate a mark.
+ *   T2. A reader that ignores marks, such as the console, sees the same structure,
  *       with a string in place of each marked value.
  *   T3. The text is stored as `json` or `text`, and read as text. `jsonb` would remove the marks.
  *   T4. The text can contain NUL and lone surrogates, on which PostgreSQL's JSON operators fail. No

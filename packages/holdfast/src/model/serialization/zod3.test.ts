@@ -47,13 +47,13 @@ for (const [name, [schema, value]] of Object.entries(CASES))
     }
   })
 
-test('a key is derived from the same JSON as in version 0.2', () => {
+test('a key is derived from the same JSON as in earlier versions', () => {
   assert.deepEqual(captureForKey(Row, row, 'external input'), {
     json: { at: at.toISOString(), secret: 1 },
   })
 })
 
-test('a union of a date and a string accepts both, and gives the string as in version 0.2', async () => {
+test('a union of a date and a string accepts both, and gives the string as in earlier versions', async () => {
   for (const schema of [z.date().or(z.string()), z.string().or(z.date())])
     for (const value of [at, at.toISOString()])
       assert.equal(Object(await serialize(schema, value, 'stored')).parsed, at.toISOString())

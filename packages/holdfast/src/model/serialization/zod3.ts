@@ -129,7 +129,7 @@ function read(node: ZodNode): Shape {
   }
 }
 
-/** If a union takes a timestamp as a string, a date arrives as one. Version 0.2 has started runs that way, and they must replay. */
+/** If a union takes a timestamp as a string, a date arrives as one. Stored runs have started that way, and must replay. */
 function readOptions(nodes: readonly ZodNode[]): readonly UnionOption[] {
   const takesTimestamp = nodes.some(
     (each) =>

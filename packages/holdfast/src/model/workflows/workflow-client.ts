@@ -97,7 +97,7 @@ export interface WorkflowSnapshot<Result, Input = unknown> {
   readonly steps: readonly string[]
   /**
    * The number of attempts of steps and compensations that have failed in the current cycle, even if a retry has
-   * succeeded. A crash or `retryAfter` does not count, and neither does an attempt on a worker of version 0.2.
+   * succeeded. A crash or `retryAfter` does not count.
    */
   readonly failures: number
   /** When the latest of the `failures` ended. */

@@ -8,7 +8,7 @@
 import { assert } from '../../../base/errors/index.ts'
 import type { Transaction } from '../../../db/index.ts'
 
-const TABLES = ['subscription', 'idempotency_scope', 'workflow_release', 'workflow_start'] as const
+const TABLES = ['subscription', 'idempotency_scope', 'workflow_start'] as const
 
 /** The rows of each table, as a JSON array. */
 export type ShardSettings = Readonly<Record<(typeof TABLES)[number], string>>
@@ -35,7 +35,7 @@ export async function readSettings(tx: Transaction): Promise<ShardSettings> {
 export async function addSettings(tx: Transaction, settings: ShardSettings): Promise<void> {
   const [missing] = await tx.queryAll([
     { text: `select from (${MISSING_SUBSCRIPTIONS}) as missing`, params: [settings.subscription] },
-    ...(['idempotency_scope', 'workflow_release', 'workflow_start'] as const).map((table) => ({
+    ...(['idempotency_scope', 'workflow_start'] as const).map((table) => ({
       text: `insert into hf.${table} select * from ${given(table)} on conflict do nothing`,
       params: [settings[table]],
     })),

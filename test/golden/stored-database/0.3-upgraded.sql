@@ -1,4 +1,4 @@
--- Recorded at 2027-01-01T01:13:10.428Z by test/golden/stored-database.test.ts. Never edit it.
+-- Recorded at 2027-01-01T01:13:10.428Z by version 0.2, and then migrated by version 0.3. Never edit it.
 
 -- Dumped from database version 14.23
 -- Dumped by pg_dump version 14.23
@@ -141,6 +141,7 @@ CREATE FUNCTION hf.delete_run(deleted uuid) RETURNS void
 begin
   delete from hf.workflow_step where run = deleted;
   delete from hf.workflow_event where run = deleted;
+  delete from hf.workflow_event_key where run = deleted;
   delete from hf.workflow_output where run = deleted;
 end $$;
 
@@ -156,6 +157,204 @@ begin
     where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
   end if;
   return null;
+end $$;
+
+CREATE FUNCTION hf.enqueue(name text, input jsonb, version integer, delay interval DEFAULT NULL::interval, priority integer DEFAULT 0, unique_key text DEFAULT NULL::text, key text DEFAULT NULL::text, principal jsonb DEFAULT NULL::jsonb) RETURNS uuid
+    LANGUAGE plpgsql
+    AS $$
+declare
+  tenant text := principal ->> 'tenant';
+  scope text := coalesce(to_json(tenant)::text, 'null');
+  -- A UUID of version 7, because lists are ordered by ID.
+  id uuid := lpad(to_hex(floor(extract(epoch from clock_timestamp()) * 1000)::bigint), 12, '0')
+    || '7' || substr(replace(gen_random_uuid()::text, '-', ''), 14);
+  declared record;
+  problem text;
+  hashed text;
+  holders jsonb;
+begin
+  select * into declared
+  from hf.job_declaration as declaration
+  where declaration.name = enqueue.name;
+
+  problem := case
+    when not found then 'no worker or service that declares it has started on this database'
+    when declared.is_sharded then 'it belongs to a sharded service, so only its handlers can enqueue it'
+    when (version >= 1) is not true then 'version must be at least 1'
+    when (priority between -100 and 100) is not true then 'priority must be from -100 to 100'
+    when delay > interval '1000 years' then 'delay must be at most 1000 years'
+    when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
+    when length(key) not between 1 and 255 or length(unique_key) not between 1 and 255
+      then 'key and unique_key must have 1 to 255 characters'
+    when principal is null then null
+    when not declared.has_principal then 'it is not declared with a contract that has a principal'
+    when jsonb_typeof(principal -> 'id') is distinct from 'string' or jsonb_typeof(principal -> 'tenant') <> 'string'
+      or '' in (principal ->> 'id', tenant)
+      then 'the id of principal, and its tenant if it has one, must be strings that are not empty'
+  end;
+  if problem is not null then
+    raise exception 'cannot enqueue the job %: %', quote_nullable(name), problem
+      using errcode = 'invalid_parameter_value';
+  end if;
+
+  if unique_key is not null then
+    hashed := format('[[%s,%s,%s],%s]', to_json(name), scope, scope, to_json(unique_key));
+    hashed := translate(encode(sha256(convert_to(hashed, 'UTF8')), 'base64'), '+/=', '-_');
+  end if;
+  holders := hf.enqueue_jobs(
+    name, coalesce(tenant, ''), version,
+    '{"isUnparsed": true}' || case when principal is null then '{}' else jsonb_build_object('principal', principal) end,
+    null, declared.retention_ms, coalesce(tenant, principal ->> 'id', ''),
+    json_build_array(json_build_object(
+      'id', id, 'key', coalesce(key, ''), 'priority', priority, 'unique_key', hashed, 'input', input::text,
+      'at_ms', case when delay > interval '0' then extract(epoch from clock_timestamp() + delay) * 1000 end,
+      'position', 0)),
+    case when unique_key is not null then declared.on_duplicate end);
+  perform hf.notify_at_commit('hf.jobs', name);
+  return coalesce((holders ->> hashed)::uuid, id);
+end $$;
+
+CREATE FUNCTION hf.enqueue_jobs(job_name text, job_tenant text, job_version integer, job_context jsonb, job_parent jsonb, job_retention_ms double precision, job_account text, entries json, on_duplicate text) RETURNS jsonb
+    LANGUAGE plpgsql
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    AS $$
+declare
+  moment timestamptz := clock_timestamp();
+  holders jsonb;
+  holder record;
+  earlier record;
+  awaits_retry boolean;
+  withdrawn text[] := '{}';
+begin
+  if on_duplicate is null then 
+    insert into hf.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    );
+    return '{}';
+  elsif on_duplicate = 'replace' then 
+    with upserted as (
+    insert into hf.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    )
+      on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
+      do update set 
+        (version, context, key, priority, input, status, account) = (excluded.version, excluded.context,
+          excluded.key, excluded.priority, excluded.input, excluded.status, excluded.account),
+        wake_at = case when job.status = 'ready' and excluded.status = 'ready'
+          then job.wake_at else excluded.wake_at end
+      returning unique_key, id
+    )
+    select jsonb_object_agg(unique_key, id) into holders
+    from upserted
+    where unique_key is not null;
+  else 
+    with upserted as (
+    insert into hf.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    )
+      on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
+      do update set 
+        status = case when job.status in ('scheduled', 'blocked') and job.wake_at <= moment
+          then 'ready' else job.status end
+      returning unique_key, id
+    )
+    select jsonb_object_agg(unique_key, id) into holders
+    from upserted
+    where unique_key is not null;
+  end if;
+
+  -- These statements have later snapshots, which include a job that has started during the insert.
+  for holder in
+    select unique_key, holders ->> unique_key as id, holders ->> unique_key = id as is_new
+    from json_to_recordset(entries) as given(id text, unique_key text)
+    where unique_key is not null
+  loop
+    select id, is_canceled into earlier
+    from hf.job
+    where unique_key = holder.unique_key and expires_at is null
+      and started_at is not null;
+
+    if not found then
+      if holder.is_new and on_duplicate <> 'ignore'
+        and current_setting('transaction_isolation') <> 'read committed' then
+        -- This snapshot may hide a started job. A conflict with that job raises a serialization failure.
+        insert into hf.job (name, tenant, id, status, unique_key, started_at)
+        values (job_name, job_tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
+        on conflict do nothing;
+        delete from hf.job
+        where unique_key = holder.unique_key and expires_at is null
+          and id::text = md5(holder.id)::uuid::text;
+      end if;
+      continue when holder.is_new;
+      -- Seal the joined job if a claim has just had to skip it (E6).
+      update hf.job
+      set started_at = enqueued_at - interval '1 microsecond'
+      where unique_key = holder.unique_key and expires_at is null
+        and status || '' = 'ready' -- The expression rules out the index of all ready jobs.
+        and exists (select from hf.job_key_turn where held_by = holder.id and turn_at > moment - interval '1 second');
+
+    elsif on_duplicate = 'replace' then
+      -- Lock the earlier job (E5). This weak lock does not delay the renewal of a lease.
+      select status <> 'running' and final_error is null and started_at >= enqueued_at into awaits_retry
+      from hf.job
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is not null
+      for key share;
+      -- Cancel it if it waits for another attempt. If that has just begun, the job is only marked.
+      update hf.job
+      set is_canceled = true,
+        status = case when status = 'running' then 'running' else 'canceled' end,
+        expires_at = case when status <> 'running' then clock_timestamp() + retention_ms * interval '1 millisecond' end
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is not null
+        and awaits_retry;
+
+    elsif on_duplicate = 'ignore-until-finished' and holder.is_new and not earlier.is_canceled then
+      -- Withdraw the job that was just inserted, and return the earlier one.
+      delete from hf.job
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is null;
+      withdrawn := withdrawn || array[holder.unique_key, earlier.id::text];
+    end if;
+  end loop;
+  return holders || jsonb_object(withdrawn);
 end $$;
 
 CREATE FUNCTION hf.enter_bucket(wanted integer) RETURNS void
@@ -218,14 +417,24 @@ CREATE FUNCTION hf.is_job_needed(given jsonb) RETURNS boolean
     AS $$
 begin
   return exists (
-    select from hf.job where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
-      and checkpoint->>'cycle' = given->>'cycle' and (expires_at is null or (case when expires_at is null then (is_canceled or cancel_reason is not null)::int
-  when status = 'completed' and error is null then 2 else 3 end) = 2 and hf.is_job_needed(parent)));
+    select
+    from hf.job
+    where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
+      and checkpoint->>'cycle' = given->>'cycle'
+      and (expires_at is null or error is not null and expires_at > now() or hf.is_job_needed(parent)));
 end $$;
 
 CREATE FUNCTION hf.is_moving() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
+
+CREATE FUNCTION hf.is_only_schema() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  return pg_relation_size('hf.restore') > 0
+    and (select count(*) = 1 from pg_catalog.pg_namespace where nspname ~ '^hf(_|$)');
+end $_$;
 
 CREATE FUNCTION hf.is_ownership_checked() RETURNS boolean
     LANGUAGE sql STABLE
@@ -234,6 +443,258 @@ CREATE FUNCTION hf.is_ownership_checked() RETURNS boolean
 CREATE FUNCTION hf.is_shard() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
+
+CREATE FUNCTION hf.manifest() RETURNS json
+    LANGUAGE sql
+    AS $_$ select $json${
+ "migrations": [
+  {
+   "scope": "hf",
+   "number": 1,
+   "name": "core",
+   "checksum": "e3ebc77909cbf475523139fb1eb914c4d3efe38e40b9cbf6e98614a1567c67a0"
+  },
+  {
+   "scope": "hf",
+   "number": 2,
+   "name": "overrides",
+   "checksum": "812440336966865c861d706a21b8e4e9488841e956772072f07446a15c4a1301"
+  },
+  {
+   "scope": "hf",
+   "number": 3,
+   "name": "attempt_history",
+   "checksum": "490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9"
+  },
+  {
+   "scope": "hf",
+   "number": 4,
+   "name": "subscription_lines",
+   "checksum": "6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276"
+  },
+  {
+   "scope": "hf",
+   "number": 5,
+   "name": "producers",
+   "checksum": "74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 1,
+   "name": "jobs",
+   "checksum": "3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 2,
+   "name": "attempt_history",
+   "checksum": "0baab9c130d25b5caf6b8504d5d4e8a3f1a77c9227134c4c889ec716e47d23e7"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 3,
+   "name": "workers",
+   "checksum": "d49bd4e4a3a969229128f8063033d6fd5e43b6e5baec3ed6804a2142b0939128"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 4,
+   "name": "enqueue",
+   "checksum": "93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 5,
+   "name": "renewals",
+   "checksum": "680f4bfec197cd1fb7a64272aff0171354f38a4ba8da25f45f82be484dfced35"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 6,
+   "name": "creation_order",
+   "checksum": "9057db28f8ed659f700b825e57bebd9a63605c5c166992f24122699bbc25205f"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 7,
+   "name": "dismissals",
+   "checksum": "f100b9ee7c3b0a7bdd1e24e74bf2fb021629368411e4f0241ea3a190b72195a1"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 8,
+   "name": "statistics",
+   "checksum": "7f40729c36437d371a58aced8a93d640426405bb3cb0caa80f2c1636c66cd5c8"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 9,
+   "name": "worker_limits",
+   "checksum": "9f6f7daef21c2e718a7ed039c11ea1982fa1963bc680d06c9b4a88bd2adb2d52"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 10,
+   "name": "errors",
+   "checksum": "8c7cfa8bd103bf2fc944a692b2f281432be942739332575ec1973fbc0e142ab5"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 1,
+   "name": "workflows",
+   "checksum": "ea8a0cd5c77e2f05d81cfb8b7d755ba022d1fb39e8bf075b85548066fa4ce4b9"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 2,
+   "name": "retained_children",
+   "checksum": "fe2a5adcbdcea260bb8e0492143f8d3c93114f9f97309f3a2015146b13db7284"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 3,
+   "name": "starts",
+   "checksum": "3bff7cf9c228b79d657f80ba638d80d3dfcbe0642867088b3d635499c4adaa14"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 4,
+   "name": "event_keys",
+   "checksum": "69fa002f64c0bd63057f926de112da355ce87d7591c37085e8695b95c51c0041"
+  }
+ ],
+ "objects": [
+  "accept_token()",
+  "accepted_token",
+  "accepted_token_fence",
+  "active_subscription",
+  "add_job_turns()",
+  "add_waiting_event_turns()",
+  "assert_job_held()",
+  "audit",
+  "audit_expiry",
+  "audit_subject",
+  "cancelable_event",
+  "cancelable_event_bucket",
+  "cancelable_event_due",
+  "cancelable_event_lookup",
+  "current_epoch()",
+  "database_identity()",
+  "delete_run()",
+  "end_child_job()",
+  "enqueue()",
+  "enqueue_jobs()",
+  "enter_bucket()",
+  "fence()",
+  "idempotency_scope",
+  "inbox",
+  "inbox_id()",
+  "inbox_kind()",
+  "inbox_not_done",
+  "is_bucket_owned()",
+  "is_job_needed()",
+  "is_moving()",
+  "is_only_schema()",
+  "is_ownership_checked()",
+  "is_shard()",
+  "job",
+  "job.job_ended",
+  "job.work_copied",
+  "job.work_inserted",
+  "job.work_updated",
+  "job_account_order",
+  "job_account_turn",
+  "job_account_turn_id_seq",
+  "job_breaker",
+  "job_breaker_expiry",
+  "job_child",
+  "job_created",
+  "job_declaration",
+  "job_deploy",
+  "job_error",
+  "job_expiry",
+  "job_history",
+  "job_key_held",
+  "job_key_order",
+  "job_key_turn",
+  "job_key_turn_id_seq",
+  "job_process",
+  "job_rate",
+  "job_ready",
+  "job_renewal",
+  "job_renewal_expiry",
+  "job_run",
+  "job_sample",
+  "job_schedule",
+  "job_schedule_due",
+  "job_start",
+  "job_start_expiry",
+  "job_start_scope",
+  "job_statistic",
+  "job_stuck",
+  "job_suspect",
+  "job_timer",
+  "job_unique",
+  "job_worker",
+  "lease",
+  "lease_fence",
+  "manifest()",
+  "migration",
+  "migration_progress",
+  "next_seq()",
+  "notification",
+  "notification.send_notification",
+  "notify_at_commit()",
+  "outbox",
+  "outbox_bucket",
+  "outbox_cancelable",
+  "outbox_due",
+  "override",
+  "publish_subscriptions()",
+  "quota",
+  "restore",
+  "send_notification()",
+  "seq",
+  "shard_bucket",
+  "shard_bucket_fence",
+  "shard_origin()",
+  "subscription",
+  "subscription.publish",
+  "try_hold_bucket()",
+  "waiting_event",
+  "waiting_event.work_copied",
+  "waiting_event.work_inserted",
+  "waiting_event.work_updated",
+  "waiting_event_account_order",
+  "waiting_event_account_turn",
+  "waiting_event_account_turn_id_seq",
+  "waiting_event_breaker",
+  "waiting_event_breaker_expiry",
+  "waiting_event_bucket",
+  "waiting_event_expiry",
+  "waiting_event_key_held",
+  "waiting_event_key_line",
+  "waiting_event_key_order",
+  "waiting_event_key_turn",
+  "waiting_event_key_turn_id_seq",
+  "waiting_event_order",
+  "waiting_event_rate",
+  "waiting_event_ready",
+  "waiting_event_start",
+  "waiting_event_start_expiry",
+  "waiting_event_start_scope",
+  "waiting_event_stuck",
+  "waiting_event_suspect",
+  "waiting_event_timer",
+  "workflow_event",
+  "workflow_event_key",
+  "workflow_event_key_ordinal",
+  "workflow_output",
+  "workflow_release",
+  "workflow_start",
+  "workflow_step"
+ ]
+}$json$::json $_$;
 
 CREATE FUNCTION hf.next_seq() RETURNS bigint
     LANGUAGE plpgsql
@@ -249,6 +710,22 @@ begin
   return nextval('hf.seq');
 end $$;
 
+CREATE FUNCTION hf.notify_at_commit(channel text, payload text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  -- In this mode, no trigger would delete the row.
+  if current_setting('session_replication_role') = 'replica' then
+    return true;
+  end if;
+  set constraints hf.send_notification deferred;
+  insert into hf.notification (channel, payload)
+  values (channel, payload)
+  on conflict do nothing;
+  return true;
+end $$;
+
 CREATE FUNCTION hf.publish_subscriptions() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -260,6 +737,32 @@ begin
     (select 'values ' || string_agg(format('(%L::text, %L::text)', edge, event), ', ' order by edge, event)
       from hf.subscription),
     'select null::text, null::text where false');
+  return null;
+end $$;
+
+CREATE FUNCTION hf.send_notification() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    AS $$
+begin
+  -- On a table of another role, the columns could have types whose casts would run as the owner.
+  if tg_relid <> 'hf.notification'::regclass then
+    raise insufficient_privilege using message = 'this function serves only its own table';
+  elsif tg_op = 'INSERT' then
+    -- The physical address needs no predicate lock, so serializable transactions do not conflict here.
+    if not current_setting('transaction_read_only')::boolean then
+      delete from hf.notification where ctid = new.ctid;
+    end if;
+  elsif pg_trigger_depth() > 1 then
+    perform hf.notify_at_commit(old.channel, old.payload);
+  elsif current_query() ~* 'prepare[[:space:]]+transaction' then
+    return null;
+  elsif pg_try_advisory_xact_lock(tg_relid::int, hashtext(old.channel)) then
+    perform pg_notify(old.channel, old.payload);
+  elsif pg_try_advisory_xact_lock(tg_relid::int, ~hashtext(old.channel)) then
+    perform pg_notify(old.channel, '');
+  end if;
   return null;
 end $$;
 
@@ -406,6 +909,14 @@ CREATE FUNCTION hf_ledger.is_moving() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
 
+CREATE FUNCTION hf_ledger.is_only_schema() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  return pg_relation_size('hf_ledger.restore') > 0
+    and (select count(*) = 1 from pg_catalog.pg_namespace where nspname ~ '^hf(_|$)');
+end $_$;
+
 CREATE FUNCTION hf_ledger.is_ownership_checked() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select true$$;
@@ -413,6 +924,127 @@ CREATE FUNCTION hf_ledger.is_ownership_checked() RETURNS boolean
 CREATE FUNCTION hf_ledger.is_shard() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
+
+CREATE FUNCTION hf_ledger.manifest() RETURNS json
+    LANGUAGE sql
+    AS $_$ select $json${
+ "migrations": [
+  {
+   "scope": "hf",
+   "number": 1,
+   "name": "core",
+   "checksum": "e3ebc77909cbf475523139fb1eb914c4d3efe38e40b9cbf6e98614a1567c67a0"
+  },
+  {
+   "scope": "hf",
+   "number": 2,
+   "name": "overrides",
+   "checksum": "812440336966865c861d706a21b8e4e9488841e956772072f07446a15c4a1301"
+  },
+  {
+   "scope": "hf",
+   "number": 3,
+   "name": "attempt_history",
+   "checksum": "490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9"
+  },
+  {
+   "scope": "hf",
+   "number": 4,
+   "name": "subscription_lines",
+   "checksum": "6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276"
+  },
+  {
+   "scope": "hf",
+   "number": 5,
+   "name": "producers",
+   "checksum": "74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7"
+  },
+  {
+   "scope": "service",
+   "number": 1,
+   "name": "receipt",
+   "checksum": "0d041f83aa693d86cdbb7653118ac2cca6e81167098d4c6fe5f04383aa4ac2e3"
+  }
+ ],
+ "objects": [
+  "accept_token()",
+  "accepted_token",
+  "accepted_token_fence",
+  "active_subscription",
+  "add_waiting_event_turns()",
+  "audit",
+  "audit_expiry",
+  "audit_subject",
+  "cancelable_event",
+  "cancelable_event_bucket",
+  "cancelable_event_due",
+  "cancelable_event_lookup",
+  "current_epoch()",
+  "database_identity()",
+  "enter_bucket()",
+  "fence()",
+  "idempotency_scope",
+  "inbox",
+  "inbox_id()",
+  "inbox_kind()",
+  "inbox_not_done",
+  "is_bucket_owned()",
+  "is_moving()",
+  "is_only_schema()",
+  "is_ownership_checked()",
+  "is_shard()",
+  "lease",
+  "lease_fence",
+  "manifest()",
+  "migration",
+  "migration_progress",
+  "next_seq()",
+  "notification",
+  "notification.send_notification",
+  "notify_at_commit()",
+  "outbox",
+  "outbox_bucket",
+  "outbox_cancelable",
+  "outbox_due",
+  "override",
+  "publish_subscriptions()",
+  "quota",
+  "restore",
+  "send_notification()",
+  "seq",
+  "shard_bucket",
+  "shard_bucket_fence",
+  "shard_origin()",
+  "subscription",
+  "subscription.publish",
+  "try_hold_bucket()",
+  "waiting_event",
+  "waiting_event.work_copied",
+  "waiting_event.work_inserted",
+  "waiting_event.work_updated",
+  "waiting_event_account_order",
+  "waiting_event_account_turn",
+  "waiting_event_account_turn_id_seq",
+  "waiting_event_breaker",
+  "waiting_event_breaker_expiry",
+  "waiting_event_bucket",
+  "waiting_event_expiry",
+  "waiting_event_key_held",
+  "waiting_event_key_line",
+  "waiting_event_key_order",
+  "waiting_event_key_turn",
+  "waiting_event_key_turn_id_seq",
+  "waiting_event_order",
+  "waiting_event_rate",
+  "waiting_event_ready",
+  "waiting_event_start",
+  "waiting_event_start_expiry",
+  "waiting_event_start_scope",
+  "waiting_event_stuck",
+  "waiting_event_suspect",
+  "waiting_event_timer"
+ ]
+}$json$::json $_$;
 
 CREATE FUNCTION hf_ledger.next_seq() RETURNS bigint
     LANGUAGE plpgsql
@@ -428,6 +1060,22 @@ begin
   return nextval('hf_ledger.seq');
 end $$;
 
+CREATE FUNCTION hf_ledger.notify_at_commit(channel text, payload text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  -- In this mode, no trigger would delete the row.
+  if current_setting('session_replication_role') = 'replica' then
+    return true;
+  end if;
+  set constraints hf_ledger.send_notification deferred;
+  insert into hf_ledger.notification (channel, payload)
+  values (channel, payload)
+  on conflict do nothing;
+  return true;
+end $$;
+
 CREATE FUNCTION hf_ledger.publish_subscriptions() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -439,6 +1087,32 @@ begin
     (select 'values ' || string_agg(format('(%L::text, %L::text)', edge, event), ', ' order by edge, event)
       from hf_ledger.subscription),
     'select null::text, null::text where false');
+  return null;
+end $$;
+
+CREATE FUNCTION hf_ledger.send_notification() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    AS $$
+begin
+  -- On a table of another role, the columns could have types whose casts would run as the owner.
+  if tg_relid <> 'hf_ledger.notification'::regclass then
+    raise insufficient_privilege using message = 'this function serves only its own table';
+  elsif tg_op = 'INSERT' then
+    -- The physical address needs no predicate lock, so serializable transactions do not conflict here.
+    if not current_setting('transaction_read_only')::boolean then
+      delete from hf_ledger.notification where ctid = new.ctid;
+    end if;
+  elsif pg_trigger_depth() > 1 then
+    perform hf_ledger.notify_at_commit(old.channel, old.payload);
+  elsif current_query() ~* 'prepare[[:space:]]+transaction' then
+    return null;
+  elsif pg_try_advisory_xact_lock(tg_relid::int, hashtext(old.channel)) then
+    perform pg_notify(old.channel, old.payload);
+  elsif pg_try_advisory_xact_lock(tg_relid::int, ~hashtext(old.channel)) then
+    perform pg_notify(old.channel, '');
+  end if;
   return null;
 end $$;
 
@@ -573,6 +1247,7 @@ CREATE FUNCTION hf_orders.delete_run(deleted uuid) RETURNS void
 begin
   delete from hf_orders.workflow_step where run = deleted;
   delete from hf_orders.workflow_event where run = deleted;
+  delete from hf_orders.workflow_event_key where run = deleted;
   delete from hf_orders.workflow_output where run = deleted;
 end $$;
 
@@ -588,6 +1263,204 @@ begin
     where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid) and expires_at is null;
   end if;
   return null;
+end $$;
+
+CREATE FUNCTION hf_orders.enqueue(name text, input jsonb, version integer, delay interval DEFAULT NULL::interval, priority integer DEFAULT 0, unique_key text DEFAULT NULL::text, key text DEFAULT NULL::text, principal jsonb DEFAULT NULL::jsonb) RETURNS uuid
+    LANGUAGE plpgsql
+    AS $$
+declare
+  tenant text := principal ->> 'tenant';
+  scope text := coalesce(to_json(tenant)::text, 'null');
+  -- A UUID of version 7, because lists are ordered by ID.
+  id uuid := lpad(to_hex(floor(extract(epoch from clock_timestamp()) * 1000)::bigint), 12, '0')
+    || '7' || substr(replace(gen_random_uuid()::text, '-', ''), 14);
+  declared record;
+  problem text;
+  hashed text;
+  holders jsonb;
+begin
+  select * into declared
+  from hf_orders.job_declaration as declaration
+  where declaration.name = enqueue.name;
+
+  problem := case
+    when not found then 'no worker or service that declares it has started on this database'
+    when declared.is_sharded then 'it belongs to a sharded service, so only its handlers can enqueue it'
+    when (version >= 1) is not true then 'version must be at least 1'
+    when (priority between -100 and 100) is not true then 'priority must be from -100 to 100'
+    when delay > interval '1000 years' then 'delay must be at most 1000 years'
+    when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
+    when length(key) not between 1 and 255 or length(unique_key) not between 1 and 255
+      then 'key and unique_key must have 1 to 255 characters'
+    when principal is null then null
+    when not declared.has_principal then 'it is not declared with a contract that has a principal'
+    when jsonb_typeof(principal -> 'id') is distinct from 'string' or jsonb_typeof(principal -> 'tenant') <> 'string'
+      or '' in (principal ->> 'id', tenant)
+      then 'the id of principal, and its tenant if it has one, must be strings that are not empty'
+  end;
+  if problem is not null then
+    raise exception 'cannot enqueue the job %: %', quote_nullable(name), problem
+      using errcode = 'invalid_parameter_value';
+  end if;
+
+  if unique_key is not null then
+    hashed := format('[[%s,%s,%s],%s]', to_json(name), scope, scope, to_json(unique_key));
+    hashed := translate(encode(sha256(convert_to(hashed, 'UTF8')), 'base64'), '+/=', '-_');
+  end if;
+  holders := hf_orders.enqueue_jobs(
+    name, coalesce(tenant, ''), version,
+    '{"isUnparsed": true}' || case when principal is null then '{}' else jsonb_build_object('principal', principal) end,
+    null, declared.retention_ms, coalesce(tenant, principal ->> 'id', ''),
+    json_build_array(json_build_object(
+      'id', id, 'key', coalesce(key, ''), 'priority', priority, 'unique_key', hashed, 'input', input::text,
+      'at_ms', case when delay > interval '0' then extract(epoch from clock_timestamp() + delay) * 1000 end,
+      'position', 0)),
+    case when unique_key is not null then declared.on_duplicate end);
+  perform hf_orders.notify_at_commit('hf_orders.jobs', name);
+  return coalesce((holders ->> hashed)::uuid, id);
+end $$;
+
+CREATE FUNCTION hf_orders.enqueue_jobs(job_name text, job_tenant text, job_version integer, job_context jsonb, job_parent jsonb, job_retention_ms double precision, job_account text, entries json, on_duplicate text) RETURNS jsonb
+    LANGUAGE plpgsql
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    AS $$
+declare
+  moment timestamptz := clock_timestamp();
+  holders jsonb;
+  holder record;
+  earlier record;
+  awaits_retry boolean;
+  withdrawn text[] := '{}';
+begin
+  if on_duplicate is null then 
+    insert into hf_orders.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    );
+    return '{}';
+  elsif on_duplicate = 'replace' then 
+    with upserted as (
+    insert into hf_orders.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    )
+      on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
+      do update set 
+        (version, context, key, priority, input, status, account) = (excluded.version, excluded.context,
+          excluded.key, excluded.priority, excluded.input, excluded.status, excluded.account),
+        wake_at = case when job.status = 'ready' and excluded.status = 'ready'
+          then job.wake_at else excluded.wake_at end
+      returning unique_key, id
+    )
+    select jsonb_object_agg(unique_key, id) into holders
+    from upserted
+    where unique_key is not null;
+  else 
+    with upserted as (
+    insert into hf_orders.job as job (
+      name, tenant, version, context,
+      parent, retention_ms, account, id, key, priority, unique_key, input,
+      status, wake_at, enqueued_at
+    )
+    select job_name, job_tenant, job_version,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      job_parent, job_retention_ms, job_account, id, key, priority, unique_key, input::json,
+      case when coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond') > moment then 'scheduled' else 'ready' end,
+      greatest(coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 millisecond'), moment) + position * interval '1 microsecond',
+      moment
+    from json_to_recordset(entries) as given(
+      id uuid, key text, priority int, unique_key text, input text,
+      in_ms float8, at_ms float8, position int, idempotency_key text
+    )
+      on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
+      do update set 
+        status = case when job.status in ('scheduled', 'blocked') and job.wake_at <= moment
+          then 'ready' else job.status end
+      returning unique_key, id
+    )
+    select jsonb_object_agg(unique_key, id) into holders
+    from upserted
+    where unique_key is not null;
+  end if;
+
+  -- These statements have later snapshots, which include a job that has started during the insert.
+  for holder in
+    select unique_key, holders ->> unique_key as id, holders ->> unique_key = id as is_new
+    from json_to_recordset(entries) as given(id text, unique_key text)
+    where unique_key is not null
+  loop
+    select id, is_canceled into earlier
+    from hf_orders.job
+    where unique_key = holder.unique_key and expires_at is null
+      and started_at is not null;
+
+    if not found then
+      if holder.is_new and on_duplicate <> 'ignore'
+        and current_setting('transaction_isolation') <> 'read committed' then
+        -- This snapshot may hide a started job. A conflict with that job raises a serialization failure.
+        insert into hf_orders.job (name, tenant, id, status, unique_key, started_at)
+        values (job_name, job_tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
+        on conflict do nothing;
+        delete from hf_orders.job
+        where unique_key = holder.unique_key and expires_at is null
+          and id::text = md5(holder.id)::uuid::text;
+      end if;
+      continue when holder.is_new;
+      -- Seal the joined job if a claim has just had to skip it (E6).
+      update hf_orders.job
+      set started_at = enqueued_at - interval '1 microsecond'
+      where unique_key = holder.unique_key and expires_at is null
+        and status || '' = 'ready' -- The expression rules out the index of all ready jobs.
+        and exists (select from hf_orders.job_key_turn where held_by = holder.id and turn_at > moment - interval '1 second');
+
+    elsif on_duplicate = 'replace' then
+      -- Lock the earlier job (E5). This weak lock does not delay the renewal of a lease.
+      select status <> 'running' and final_error is null and started_at >= enqueued_at into awaits_retry
+      from hf_orders.job
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is not null
+      for key share;
+      -- Cancel it if it waits for another attempt. If that has just begun, the job is only marked.
+      update hf_orders.job
+      set is_canceled = true,
+        status = case when status = 'running' then 'running' else 'canceled' end,
+        expires_at = case when status <> 'running' then clock_timestamp() + retention_ms * interval '1 millisecond' end
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is not null
+        and awaits_retry;
+
+    elsif on_duplicate = 'ignore-until-finished' and holder.is_new and not earlier.is_canceled then
+      -- Withdraw the job that was just inserted, and return the earlier one.
+      delete from hf_orders.job
+      where unique_key = holder.unique_key and expires_at is null
+        and started_at is null;
+      withdrawn := withdrawn || array[holder.unique_key, earlier.id::text];
+    end if;
+  end loop;
+  return holders || jsonb_object(withdrawn);
 end $$;
 
 CREATE FUNCTION hf_orders.enter_bucket(wanted integer) RETURNS void
@@ -650,14 +1523,24 @@ CREATE FUNCTION hf_orders.is_job_needed(given jsonb) RETURNS boolean
     AS $$
 begin
   return exists (
-    select from hf_orders.job where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
-      and checkpoint->>'cycle' = given->>'cycle' and (expires_at is null or (case when expires_at is null then (is_canceled or cancel_reason is not null)::int
-  when status = 'completed' and error is null then 2 else 3 end) = 2 and hf_orders.is_job_needed(parent)));
+    select
+    from hf_orders.job
+    where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
+      and checkpoint->>'cycle' = given->>'cycle'
+      and (expires_at is null or error is not null and expires_at > now() or hf_orders.is_job_needed(parent)));
 end $$;
 
 CREATE FUNCTION hf_orders.is_moving() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
+
+CREATE FUNCTION hf_orders.is_only_schema() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $_$
+begin
+  return pg_relation_size('hf_orders.restore') > 0
+    and (select count(*) = 1 from pg_catalog.pg_namespace where nspname ~ '^hf(_|$)');
+end $_$;
 
 CREATE FUNCTION hf_orders.is_ownership_checked() RETURNS boolean
     LANGUAGE sql STABLE
@@ -666,6 +1549,264 @@ CREATE FUNCTION hf_orders.is_ownership_checked() RETURNS boolean
 CREATE FUNCTION hf_orders.is_shard() RETURNS boolean
     LANGUAGE sql STABLE
     AS $$select false$$;
+
+CREATE FUNCTION hf_orders.manifest() RETURNS json
+    LANGUAGE sql
+    AS $_$ select $json${
+ "migrations": [
+  {
+   "scope": "hf",
+   "number": 1,
+   "name": "core",
+   "checksum": "e3ebc77909cbf475523139fb1eb914c4d3efe38e40b9cbf6e98614a1567c67a0"
+  },
+  {
+   "scope": "hf",
+   "number": 2,
+   "name": "overrides",
+   "checksum": "812440336966865c861d706a21b8e4e9488841e956772072f07446a15c4a1301"
+  },
+  {
+   "scope": "hf",
+   "number": 3,
+   "name": "attempt_history",
+   "checksum": "490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9"
+  },
+  {
+   "scope": "hf",
+   "number": 4,
+   "name": "subscription_lines",
+   "checksum": "6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276"
+  },
+  {
+   "scope": "hf",
+   "number": 5,
+   "name": "producers",
+   "checksum": "74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 1,
+   "name": "jobs",
+   "checksum": "3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 2,
+   "name": "attempt_history",
+   "checksum": "0baab9c130d25b5caf6b8504d5d4e8a3f1a77c9227134c4c889ec716e47d23e7"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 3,
+   "name": "workers",
+   "checksum": "d49bd4e4a3a969229128f8063033d6fd5e43b6e5baec3ed6804a2142b0939128"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 4,
+   "name": "enqueue",
+   "checksum": "93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 5,
+   "name": "renewals",
+   "checksum": "680f4bfec197cd1fb7a64272aff0171354f38a4ba8da25f45f82be484dfced35"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 6,
+   "name": "creation_order",
+   "checksum": "9057db28f8ed659f700b825e57bebd9a63605c5c166992f24122699bbc25205f"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 7,
+   "name": "dismissals",
+   "checksum": "f100b9ee7c3b0a7bdd1e24e74bf2fb021629368411e4f0241ea3a190b72195a1"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 8,
+   "name": "statistics",
+   "checksum": "7f40729c36437d371a58aced8a93d640426405bb3cb0caa80f2c1636c66cd5c8"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 9,
+   "name": "worker_limits",
+   "checksum": "9f6f7daef21c2e718a7ed039c11ea1982fa1963bc680d06c9b4a88bd2adb2d52"
+  },
+  {
+   "scope": "hf:jobs",
+   "number": 10,
+   "name": "errors",
+   "checksum": "8c7cfa8bd103bf2fc944a692b2f281432be942739332575ec1973fbc0e142ab5"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 1,
+   "name": "workflows",
+   "checksum": "ea8a0cd5c77e2f05d81cfb8b7d755ba022d1fb39e8bf075b85548066fa4ce4b9"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 2,
+   "name": "retained_children",
+   "checksum": "fe2a5adcbdcea260bb8e0492143f8d3c93114f9f97309f3a2015146b13db7284"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 3,
+   "name": "starts",
+   "checksum": "3bff7cf9c228b79d657f80ba638d80d3dfcbe0642867088b3d635499c4adaa14"
+  },
+  {
+   "scope": "hf:workflows",
+   "number": 4,
+   "name": "event_keys",
+   "checksum": "69fa002f64c0bd63057f926de112da355ce87d7591c37085e8695b95c51c0041"
+  },
+  {
+   "scope": "service",
+   "number": 1,
+   "name": "receipt",
+   "checksum": "0d041f83aa693d86cdbb7653118ac2cca6e81167098d4c6fe5f04383aa4ac2e3"
+  }
+ ],
+ "objects": [
+  "accept_token()",
+  "accepted_token",
+  "accepted_token_fence",
+  "active_subscription",
+  "add_job_turns()",
+  "add_waiting_event_turns()",
+  "assert_job_held()",
+  "audit",
+  "audit_expiry",
+  "audit_subject",
+  "cancelable_event",
+  "cancelable_event_bucket",
+  "cancelable_event_due",
+  "cancelable_event_lookup",
+  "current_epoch()",
+  "database_identity()",
+  "delete_run()",
+  "end_child_job()",
+  "enqueue()",
+  "enqueue_jobs()",
+  "enter_bucket()",
+  "fence()",
+  "idempotency_scope",
+  "inbox",
+  "inbox_id()",
+  "inbox_kind()",
+  "inbox_not_done",
+  "is_bucket_owned()",
+  "is_job_needed()",
+  "is_moving()",
+  "is_only_schema()",
+  "is_ownership_checked()",
+  "is_shard()",
+  "job",
+  "job.job_ended",
+  "job.work_copied",
+  "job.work_inserted",
+  "job.work_updated",
+  "job_account_order",
+  "job_account_turn",
+  "job_account_turn_id_seq",
+  "job_breaker",
+  "job_breaker_expiry",
+  "job_child",
+  "job_created",
+  "job_declaration",
+  "job_deploy",
+  "job_error",
+  "job_expiry",
+  "job_history",
+  "job_key_held",
+  "job_key_order",
+  "job_key_turn",
+  "job_key_turn_id_seq",
+  "job_process",
+  "job_rate",
+  "job_ready",
+  "job_renewal",
+  "job_renewal_expiry",
+  "job_run",
+  "job_sample",
+  "job_schedule",
+  "job_schedule_due",
+  "job_start",
+  "job_start_expiry",
+  "job_start_scope",
+  "job_statistic",
+  "job_stuck",
+  "job_suspect",
+  "job_timer",
+  "job_unique",
+  "job_worker",
+  "lease",
+  "lease_fence",
+  "manifest()",
+  "migration",
+  "migration_progress",
+  "next_seq()",
+  "notification",
+  "notification.send_notification",
+  "notify_at_commit()",
+  "outbox",
+  "outbox_bucket",
+  "outbox_cancelable",
+  "outbox_due",
+  "override",
+  "publish_subscriptions()",
+  "quota",
+  "restore",
+  "send_notification()",
+  "seq",
+  "shard_bucket",
+  "shard_bucket_fence",
+  "shard_origin()",
+  "subscription",
+  "subscription.publish",
+  "try_hold_bucket()",
+  "waiting_event",
+  "waiting_event.work_copied",
+  "waiting_event.work_inserted",
+  "waiting_event.work_updated",
+  "waiting_event_account_order",
+  "waiting_event_account_turn",
+  "waiting_event_account_turn_id_seq",
+  "waiting_event_breaker",
+  "waiting_event_breaker_expiry",
+  "waiting_event_bucket",
+  "waiting_event_expiry",
+  "waiting_event_key_held",
+  "waiting_event_key_line",
+  "waiting_event_key_order",
+  "waiting_event_key_turn",
+  "waiting_event_key_turn_id_seq",
+  "waiting_event_order",
+  "waiting_event_rate",
+  "waiting_event_ready",
+  "waiting_event_start",
+  "waiting_event_start_expiry",
+  "waiting_event_start_scope",
+  "waiting_event_stuck",
+  "waiting_event_suspect",
+  "waiting_event_timer",
+  "workflow_event",
+  "workflow_event_key",
+  "workflow_event_key_ordinal",
+  "workflow_output",
+  "workflow_release",
+  "workflow_start",
+  "workflow_step"
+ ]
+}$json$::json $_$;
 
 CREATE FUNCTION hf_orders.next_seq() RETURNS bigint
     LANGUAGE plpgsql
@@ -681,6 +1822,22 @@ begin
   return nextval('hf_orders.seq');
 end $$;
 
+CREATE FUNCTION hf_orders.notify_at_commit(channel text, payload text) RETURNS boolean
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+begin
+  -- In this mode, no trigger would delete the row.
+  if current_setting('session_replication_role') = 'replica' then
+    return true;
+  end if;
+  set constraints hf_orders.send_notification deferred;
+  insert into hf_orders.notification (channel, payload)
+  values (channel, payload)
+  on conflict do nothing;
+  return true;
+end $$;
+
 CREATE FUNCTION hf_orders.publish_subscriptions() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -692,6 +1849,32 @@ begin
     (select 'values ' || string_agg(format('(%L::text, %L::text)', edge, event), ', ' order by edge, event)
       from hf_orders.subscription),
     'select null::text, null::text where false');
+  return null;
+end $$;
+
+CREATE FUNCTION hf_orders.send_notification() RETURNS trigger
+    LANGUAGE plpgsql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    AS $$
+begin
+  -- On a table of another role, the columns could have types whose casts would run as the owner.
+  if tg_relid <> 'hf_orders.notification'::regclass then
+    raise insufficient_privilege using message = 'this function serves only its own table';
+  elsif tg_op = 'INSERT' then
+    -- The physical address needs no predicate lock, so serializable transactions do not conflict here.
+    if not current_setting('transaction_read_only')::boolean then
+      delete from hf_orders.notification where ctid = new.ctid;
+    end if;
+  elsif pg_trigger_depth() > 1 then
+    perform hf_orders.notify_at_commit(old.channel, old.payload);
+  elsif current_query() ~* 'prepare[[:space:]]+transaction' then
+    return null;
+  elsif pg_try_advisory_xact_lock(tg_relid::int, hashtext(old.channel)) then
+    perform pg_notify(old.channel, old.payload);
+  elsif pg_try_advisory_xact_lock(tg_relid::int, ~hashtext(old.channel)) then
+    perform pg_notify(old.channel, '');
+  end if;
   return null;
 end $$;
 
@@ -796,7 +1979,10 @@ CREATE TABLE hf.job (
     run_id text COLLATE pg_catalog."C",
     wakes integer DEFAULT 0 NOT NULL,
     cancel_reason text,
-    receipts text[]
+    receipts text[],
+    error_code text,
+    attempt_history jsonb,
+    dismissed_until timestamp with time zone
 )
 WITH (fillfactor='70', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000');
 
@@ -826,6 +2012,20 @@ CREATE TABLE hf.job_breaker (
     expires_at timestamp with time zone NOT NULL
 );
 
+CREATE TABLE hf.job_declaration (
+    name text NOT NULL COLLATE pg_catalog."C",
+    retention_ms double precision NOT NULL,
+    on_duplicate text NOT NULL,
+    has_principal boolean NOT NULL,
+    is_sharded boolean NOT NULL
+);
+
+CREATE TABLE hf.job_deploy (
+    at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    release text,
+    names jsonb NOT NULL
+);
+
 CREATE TABLE hf.job_key_turn (
     id bigint NOT NULL,
     turn_at timestamp with time zone NOT NULL,
@@ -848,11 +2048,32 @@ ALTER TABLE hf.job_key_turn ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     CACHE 1
 );
 
+CREATE TABLE hf.job_process (
+    id uuid NOT NULL,
+    name text NOT NULL,
+    release text,
+    names jsonb NOT NULL,
+    started_at timestamp with time zone DEFAULT now() NOT NULL,
+    seen_at timestamp with time zone DEFAULT now() NOT NULL
+);
+
 CREATE TABLE hf.job_rate (
     scope text NOT NULL COLLATE pg_catalog."C",
     max integer NOT NULL,
     per_ms double precision NOT NULL,
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
+);
+
+CREATE TABLE hf.job_renewal (
+    id uuid NOT NULL,
+    owner text NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+
+CREATE TABLE hf.job_sample (
+    id boolean DEFAULT true NOT NULL,
+    taken_at timestamp with time zone NOT NULL,
+    CONSTRAINT job_sample_id_check CHECK (id)
 );
 
 CREATE TABLE hf.job_schedule (
@@ -886,6 +2107,26 @@ CREATE TABLE hf.job_start (
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
 );
 
+CREATE TABLE hf.job_statistic (
+    width_ms integer NOT NULL,
+    name text NOT NULL COLLATE pg_catalog."C",
+    at timestamp with time zone NOT NULL,
+    counts jsonb NOT NULL,
+    waits jsonb NOT NULL,
+    durations jsonb NOT NULL,
+    backlog integer,
+    backlog_max integer
+)
+WITH (fillfactor='70');
+
+CREATE TABLE hf.job_worker (
+    id text NOT NULL,
+    service text NOT NULL,
+    versions jsonb NOT NULL,
+    seen_at timestamp with time zone DEFAULT now() NOT NULL,
+    limits jsonb
+);
+
 CREATE TABLE hf.lease (
     name text NOT NULL,
     token bigint NOT NULL,
@@ -910,6 +2151,13 @@ CREATE TABLE hf.migration_progress (
     statement text,
     indexes text[] DEFAULT '{}'::text[] NOT NULL
 );
+
+CREATE TABLE hf.notification (
+    sender xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    channel text NOT NULL COLLATE pg_catalog."C",
+    payload text NOT NULL COLLATE pg_catalog."C"
+)
+WITH (vacuum_truncate=off);
 
 CREATE TABLE hf.outbox (
     edge text NOT NULL,
@@ -1008,7 +2256,9 @@ CREATE TABLE hf.waiting_event (
     event_id text NOT NULL,
     ordering_key text NOT NULL,
     payload jsonb NOT NULL,
-    headers jsonb NOT NULL
+    headers jsonb NOT NULL,
+    error_code text,
+    attempt_history jsonb
 )
 WITH (autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000');
 
@@ -1087,6 +2337,15 @@ CREATE TABLE hf.workflow_event (
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
 );
 
+CREATE TABLE hf.workflow_event_key (
+    run uuid NOT NULL,
+    key text NOT NULL COLLATE pg_catalog."C",
+    fingerprint text NOT NULL,
+    result text NOT NULL,
+    ordinal integer NOT NULL,
+    bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
+);
+
 CREATE TABLE hf.workflow_output (
     run uuid NOT NULL,
     number integer NOT NULL,
@@ -1100,6 +2359,15 @@ CREATE TABLE hf.workflow_release (
     hash text NOT NULL,
     workflows text[] NOT NULL,
     started_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+);
+
+CREATE TABLE hf.workflow_start (
+    name text NOT NULL,
+    source text NOT NULL,
+    id text NOT NULL,
+    release text,
+    runs json NOT NULL,
+    started_at timestamp with time zone DEFAULT now() NOT NULL
 );
 
 CREATE TABLE hf.workflow_step (
@@ -1181,6 +2449,13 @@ CREATE TABLE hf_ledger.migration_progress (
     statement text,
     indexes text[] DEFAULT '{}'::text[] NOT NULL
 );
+
+CREATE TABLE hf_ledger.notification (
+    sender xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    channel text NOT NULL COLLATE pg_catalog."C",
+    payload text NOT NULL COLLATE pg_catalog."C"
+)
+WITH (vacuum_truncate=off);
 
 CREATE TABLE hf_ledger.outbox (
     edge text NOT NULL,
@@ -1279,7 +2554,9 @@ CREATE TABLE hf_ledger.waiting_event (
     event_id text NOT NULL,
     ordering_key text NOT NULL,
     payload jsonb NOT NULL,
-    headers jsonb NOT NULL
+    headers jsonb NOT NULL,
+    error_code text,
+    attempt_history jsonb
 )
 WITH (autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000');
 
@@ -1356,7 +2633,7 @@ CREATE TABLE hf_orders.accepted_token (
 CREATE VIEW hf_orders.active_subscription AS
  SELECT "*VALUES*".column1 AS edge,
     "*VALUES*".column2 AS event
-   FROM (VALUES ('orders>ledger'::text,'orders.placed'::text), ('orders>ledger'::text,'orders.reminded'::text)) "*VALUES*";
+   FROM ( VALUES ('orders>ledger'::text,'orders.placed'::text), ('orders>ledger'::text,'orders.reminded'::text)) "*VALUES*";
 
 CREATE TABLE hf_orders.audit (
     id uuid DEFAULT gen_random_uuid() NOT NULL,
@@ -1431,7 +2708,10 @@ CREATE TABLE hf_orders.job (
     run_id text COLLATE pg_catalog."C",
     wakes integer DEFAULT 0 NOT NULL,
     cancel_reason text,
-    receipts text[]
+    receipts text[],
+    error_code text,
+    attempt_history jsonb,
+    dismissed_until timestamp with time zone
 )
 WITH (fillfactor='70', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000');
 
@@ -1461,6 +2741,20 @@ CREATE TABLE hf_orders.job_breaker (
     expires_at timestamp with time zone NOT NULL
 );
 
+CREATE TABLE hf_orders.job_declaration (
+    name text NOT NULL COLLATE pg_catalog."C",
+    retention_ms double precision NOT NULL,
+    on_duplicate text NOT NULL,
+    has_principal boolean NOT NULL,
+    is_sharded boolean NOT NULL
+);
+
+CREATE TABLE hf_orders.job_deploy (
+    at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    release text,
+    names jsonb NOT NULL
+);
+
 CREATE TABLE hf_orders.job_key_turn (
     id bigint NOT NULL,
     turn_at timestamp with time zone NOT NULL,
@@ -1483,11 +2777,32 @@ ALTER TABLE hf_orders.job_key_turn ALTER COLUMN id ADD GENERATED ALWAYS AS IDENT
     CACHE 1
 );
 
+CREATE TABLE hf_orders.job_process (
+    id uuid NOT NULL,
+    name text NOT NULL,
+    release text,
+    names jsonb NOT NULL,
+    started_at timestamp with time zone DEFAULT now() NOT NULL,
+    seen_at timestamp with time zone DEFAULT now() NOT NULL
+);
+
 CREATE TABLE hf_orders.job_rate (
     scope text NOT NULL COLLATE pg_catalog."C",
     max integer NOT NULL,
     per_ms double precision NOT NULL,
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
+);
+
+CREATE TABLE hf_orders.job_renewal (
+    id uuid NOT NULL,
+    owner text NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+
+CREATE TABLE hf_orders.job_sample (
+    id boolean DEFAULT true NOT NULL,
+    taken_at timestamp with time zone NOT NULL,
+    CONSTRAINT job_sample_id_check CHECK (id)
 );
 
 CREATE TABLE hf_orders.job_schedule (
@@ -1521,6 +2836,26 @@ CREATE TABLE hf_orders.job_start (
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
 );
 
+CREATE TABLE hf_orders.job_statistic (
+    width_ms integer NOT NULL,
+    name text NOT NULL COLLATE pg_catalog."C",
+    at timestamp with time zone NOT NULL,
+    counts jsonb NOT NULL,
+    waits jsonb NOT NULL,
+    durations jsonb NOT NULL,
+    backlog integer,
+    backlog_max integer
+)
+WITH (fillfactor='70');
+
+CREATE TABLE hf_orders.job_worker (
+    id text NOT NULL,
+    service text NOT NULL,
+    versions jsonb NOT NULL,
+    seen_at timestamp with time zone DEFAULT now() NOT NULL,
+    limits jsonb
+);
+
 CREATE TABLE hf_orders.lease (
     name text NOT NULL,
     token bigint NOT NULL,
@@ -1545,6 +2880,13 @@ CREATE TABLE hf_orders.migration_progress (
     statement text,
     indexes text[] DEFAULT '{}'::text[] NOT NULL
 );
+
+CREATE TABLE hf_orders.notification (
+    sender xid8 DEFAULT pg_current_xact_id() NOT NULL,
+    channel text NOT NULL COLLATE pg_catalog."C",
+    payload text NOT NULL COLLATE pg_catalog."C"
+)
+WITH (vacuum_truncate=off);
 
 CREATE TABLE hf_orders.outbox (
     edge text NOT NULL,
@@ -1643,7 +2985,9 @@ CREATE TABLE hf_orders.waiting_event (
     event_id text NOT NULL,
     ordering_key text NOT NULL,
     payload jsonb NOT NULL,
-    headers jsonb NOT NULL
+    headers jsonb NOT NULL,
+    error_code text,
+    attempt_history jsonb
 )
 WITH (autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000');
 
@@ -1722,6 +3066,15 @@ CREATE TABLE hf_orders.workflow_event (
     bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
 );
 
+CREATE TABLE hf_orders.workflow_event_key (
+    run uuid NOT NULL,
+    key text NOT NULL COLLATE pg_catalog."C",
+    fingerprint text NOT NULL,
+    result text NOT NULL,
+    ordinal integer NOT NULL,
+    bucket smallint DEFAULT COALESCE(((NULLIF(current_setting('holdfast.bucket'::text, true), ''::text))::smallint)::integer, '-1'::integer) NOT NULL
+);
+
 CREATE TABLE hf_orders.workflow_output (
     run uuid NOT NULL,
     number integer NOT NULL,
@@ -1735,6 +3088,15 @@ CREATE TABLE hf_orders.workflow_release (
     hash text NOT NULL,
     workflows text[] NOT NULL,
     started_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+);
+
+CREATE TABLE hf_orders.workflow_start (
+    name text NOT NULL,
+    source text NOT NULL,
+    id text NOT NULL,
+    release text,
+    runs json NOT NULL,
+    started_at timestamp with time zone DEFAULT now() NOT NULL
 );
 
 CREATE TABLE hf_orders.workflow_step (
@@ -1774,17 +3136,17 @@ CREATE TABLE public.effect (
     line text NOT NULL
 );
 
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('encode', '', '01a2cece-e95c-7e22-97ed-31fd9a731fd6', 'running', '', '', 0, 1, NULL, NULL, 0, 0, false, '01a2cece-e3ca-721c-aae3-6a499e1fc05c/37', '2027-01-01 01:13:31.559548+00', '2027-01-01 01:13:16.38734+00', '2027-01-01 01:13:16.499432+00', NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"crashed","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, '{"id":"crashed","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, NULL, 1, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('encode', '', '01a2cece-eb0c-7a19-b4e5-0798cd30cd7c', 'ready', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 01:13:16.816237+00', '2027-01-01 01:13:16.816237+00', NULL, NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"ready","~bigint":"1"}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('mail', '', '01a2cece-eb1f-7e0f-9fe6-3eea1f16a507', 'scheduled', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:16.834446+00', '2027-01-01 01:13:16.834446+00', NULL, NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"delayed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('workflow:trial', '', 'ba724c10-53e9-837a-866b-e02cb22c0ad7', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:17.384+00', '2027-01-01 01:13:16.942909+00', '2027-01-01 01:13:17.069562+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "dCkOWc/ycToHVEEbPpiAqA=="}', NULL, '{"entries":[{"name":"open","kind":"step","position":0,"startedAtMs":1798765997206,"mayHaveEffect":true,"output":"{\"id\":\"ada\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":[{\"~~date\":\"2001-02-03T04:05:06.000Z\"},{\"~~bigint\":\"1\"},{\"~~number\":\"NaN\"},{\"~~undefined\":true},{\"~~~date\":1,\"~~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"],\"cents\":{\"~bigint\":\"18446744073709551616\"},\"list\":[{\"~undefined\":true},{\"~number\":\"NaN\"}]}","endedAtMs":1798765997361,"order":0},{"name":"pause","kind":"sleep","position":1,"startedAtMs":1798765997366,"dueAtMs":1798769597384}],"cycle":0,"steps":["pause"]}', NULL, NULL, 2, 'ada', 1, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('mail', '', '01a2cece-eb32-7b84-b69f-d0afbbcb7491', 'failed', '', '', 0, 1, NULL, 'The address is invalid.', 1, 0, false, NULL, NULL, '2027-01-01 01:13:16.853676+00', '2027-01-01 01:13:16.896057+00', '2027-01-01 01:13:17.066462+00', '2027-01-01 01:13:17.066462+00', 0, 604800000, '2027-01-08 01:13:17.070097+00', -1, NULL, '{"id":"failed","at":"2001-02-03T04:05:06.789Z","extra":null}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('mail', '', '01a2cece-eb39-71ca-9d80-b71148565731', 'completed', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:16.858782+00', '2027-01-01 01:13:16.896091+00', NULL, NULL, 0, 604800000, '2027-01-08 01:13:17.293237+00', -1, NULL, '{"id":"completed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, NULL, '{"id":"completed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('mail', '', '01a2cece-eb2b-7e31-99f3-dd29b067c92f', 'scheduled', '', '', 0, 1, NULL, 'Error: The vendor is down.', 1, 0, false, NULL, '2027-01-01 02:13:17.365537+00', '2027-01-01 01:13:16.845187+00', '2027-01-01 01:13:16.895656+00', '2027-01-01 01:13:17.352942+00', '2027-01-01 01:13:17.352942+00', 3600012.6, 604800000, NULL, -1, 'OsbVGuvOKaUW6fOSWy6h6URqjEHvqp83qZs2hO9u4Fk', '{"id":"retrying","at":"2001-02-03T04:05:06.789Z","extra":null}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('workflow:onboarding', '', '91b92263-6722-8baf-82b2-2653261f36e3', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.006811+00', '2027-01-01 01:13:17.881885+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "7RxkkiOXmIyYKLEl1a9+Ag=="}', NULL, '{"entries":[{"name":"greet","kind":"child","target":"mail","compensation":"function","position":0,"startedAtMs":1798765997406,"children":{"key":"ed2896fb-a326-866c-83dd-854d741515d2","started":1,"invalid":0,"isExhausted":true,"mayUndo":false},"mayHaveEffect":true,"output":"{\"id\":\"first child\",\"at\":\"2001-02-03T04:05:06.789Z\",\"extra\":[{\"~date\":\"2001-02-03T04:05:06.000Z\"},{\"~bigint\":\"1\"},{\"~number\":\"NaN\"},{\"~undefined\":true},{\"~~date\":1,\"~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}","endedAtMs":1798765997913,"order":0},{"name":"approve","kind":"child","target":"workflow:approval","compensation":"function","position":1,"startedAtMs":1798765997913,"children":{"key":"dd027694-9ec7-83ab-8304-cded9454cda1","started":1,"invalid":0,"isExhausted":true,"mayUndo":true,"seenWakes":1},"mayHaveEffect":true}],"cycle":0,"steps":["approve"]}', NULL, NULL, 3, 'ada', 1, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('workflow:booking', '', '7cb30f6d-296c-886c-8024-fe2b8d8163a5', 'scheduled', '', '', 0, 1, NULL, 'Step ''hotel'': Error: The vendor is down.', 1, 0, false, NULL, '2027-01-01 02:13:18.018+00', '2027-01-01 01:13:17.056127+00', '2027-01-01 01:13:17.443252+00', '2027-01-01 01:13:18.018+00', '2027-01-01 01:13:18.025604+00', 0, 2592000000, NULL, -1, NULL, '{"id":"trip","at":"2001-02-03T04:05:06.789Z","extra":null}', '{"fingerprint": "TR6/mwATuM5rFEByWGia5w=="}', NULL, '{"entries":[{"name":"flight","kind":"step","compensation":"function","position":0,"startedAtMs":1798765997456,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997726,"order":0},{"name":"hotel","kind":"step","compensation":"function","position":1,"startedAtMs":1798765997726,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997852,"setback":{"error":"Error: The vendor is down.","failures":1,"sinceMs":1798765998018,"retriedMs":3600000,"retryAtMs":1798769598018},"order":1,"compensating":{"mayHaveEffect":true}},{"name":"car","kind":"step","compensation":"function","position":2,"startedAtMs":1798765997853,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997875,"order":2,"compensating":{},"compensatedAtMs":1798765997941}],"cycle":0,"steps":["hotel"],"failure":{"reason":"aborted","code":"declined","message":"The function aborted the run: declined"}}', NULL, NULL, 6, 'trip', 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('mail', '', '01a2cece-ed80-7b92-ac8e-7de0b3da15f5', 'completed', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.44323+00', '2027-01-01 01:13:17.733048+00', NULL, NULL, 0, 604800000, '2027-01-08 01:13:17.857633+00', -1, NULL, '{"id":"first child","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-e6a0d6ac00001702074c108f79992a77-e03b486b5f5bde16-00", "idempotencyKey": "5cf3c95f-821a-88b9-8507-e6e6b0587372"}', '{"id": "91b92263-6722-8baf-82b2-2653261f36e3", "key": "ed2896fb-a326-866c-83dd-854d741515d2", "name": "workflow:onboarding", "cycle": 0, "runId": "ada", "wakes": "always", "tenant": "", "mayUndo": false}', NULL, '{"id":"first child","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('workflow:approval', '', '71c6d178-69f3-8c1c-807f-ff708309d699', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-31 01:13:18.002+00', '2027-01-01 01:13:17.946987+00', '2027-01-01 01:13:17.988045+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-b310e13c0000077119d4d98aa80e3616-b2b4d453a7821fe2-00", "idempotencyKey": "6b5656b3-31f3-8933-80c9-4d5b7ee09ffa"}', '{"id": "91b92263-6722-8baf-82b2-2653261f36e3", "key": "dd027694-9ec7-83ab-8304-cded9454cda1", "name": "workflow:onboarding", "cycle": 0, "runId": "ada", "wakes": "always", "tenant": "", "mayUndo": true}', '{"entries":[{"name":"decision","kind":"wait","position":0,"startedAtMs":1798765997989,"dueAtMs":1801357998002}],"cycle":0,"steps":["decision"]}', NULL, NULL, 1, 'ada', 0, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('encode', '', '01a2cece-e95c-7e22-97ed-31fd9a731fd6', 'running', '', '', 0, 1, NULL, NULL, 0, 0, false, '01a2cece-e3ca-721c-aae3-6a499e1fc05c/37', '2027-01-01 01:13:31.559548+00', '2027-01-01 01:13:16.38734+00', '2027-01-01 01:13:16.499432+00', NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"crashed","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, '{"id":"crashed","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, NULL, 1, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('encode', '', '01a2cece-eb0c-7a19-b4e5-0798cd30cd7c', 'ready', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 01:13:16.816237+00', '2027-01-01 01:13:16.816237+00', NULL, NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"ready","~bigint":"1"}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('mail', '', '01a2cece-eb1f-7e0f-9fe6-3eea1f16a507', 'scheduled', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:16.834446+00', '2027-01-01 01:13:16.834446+00', NULL, NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"delayed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('workflow:trial', '', 'ba724c10-53e9-837a-866b-e02cb22c0ad7', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:17.384+00', '2027-01-01 01:13:16.942909+00', '2027-01-01 01:13:17.069562+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "dCkOWc/ycToHVEEbPpiAqA=="}', NULL, '{"entries":[{"name":"open","kind":"step","position":0,"startedAtMs":1798765997206,"mayHaveEffect":true,"output":"{\"id\":\"ada\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":[{\"~~date\":\"2001-02-03T04:05:06.000Z\"},{\"~~bigint\":\"1\"},{\"~~number\":\"NaN\"},{\"~~undefined\":true},{\"~~~date\":1,\"~~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"],\"cents\":{\"~bigint\":\"18446744073709551616\"},\"list\":[{\"~undefined\":true},{\"~number\":\"NaN\"}]}","endedAtMs":1798765997361,"order":0},{"name":"pause","kind":"sleep","position":1,"startedAtMs":1798765997366,"dueAtMs":1798769597384}],"cycle":0,"steps":["pause"]}', NULL, NULL, 2, 'ada', 1, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('mail', '', '01a2cece-eb32-7b84-b69f-d0afbbcb7491', 'failed', '', '', 0, 1, NULL, 'The address is invalid.', 1, 0, false, NULL, NULL, '2027-01-01 01:13:16.853676+00', '2027-01-01 01:13:16.896057+00', '2027-01-01 01:13:17.066462+00', '2027-01-01 01:13:17.066462+00', 0, 604800000, '2027-01-08 01:13:17.070097+00', -1, NULL, '{"id":"failed","at":"2001-02-03T04:05:06.789Z","extra":null}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('mail', '', '01a2cece-eb39-71ca-9d80-b71148565731', 'completed', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:16.858782+00', '2027-01-01 01:13:16.896091+00', NULL, NULL, 0, 604800000, '2027-01-08 01:13:17.293237+00', -1, NULL, '{"id":"completed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{}', NULL, NULL, '{"id":"completed","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('mail', '', '01a2cece-eb2b-7e31-99f3-dd29b067c92f', 'scheduled', '', '', 0, 1, NULL, 'Error: The vendor is down.', 1, 0, false, NULL, '2027-01-01 02:13:17.365537+00', '2027-01-01 01:13:16.845187+00', '2027-01-01 01:13:16.895656+00', '2027-01-01 01:13:17.352942+00', '2027-01-01 01:13:17.352942+00', 3600012.6, 604800000, NULL, -1, 'OsbVGuvOKaUW6fOSWy6h6URqjEHvqp83qZs2hO9u4Fk', '{"id":"retrying","at":"2001-02-03T04:05:06.789Z","extra":null}', '{}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('workflow:onboarding', '', '91b92263-6722-8baf-82b2-2653261f36e3', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.006811+00', '2027-01-01 01:13:17.881885+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "7RxkkiOXmIyYKLEl1a9+Ag=="}', NULL, '{"entries":[{"name":"greet","kind":"child","target":"mail","compensation":"function","position":0,"startedAtMs":1798765997406,"children":{"key":"ed2896fb-a326-866c-83dd-854d741515d2","started":1,"invalid":0,"isExhausted":true,"mayUndo":false},"mayHaveEffect":true,"output":"{\"id\":\"first child\",\"at\":\"2001-02-03T04:05:06.789Z\",\"extra\":[{\"~date\":\"2001-02-03T04:05:06.000Z\"},{\"~bigint\":\"1\"},{\"~number\":\"NaN\"},{\"~undefined\":true},{\"~~date\":1,\"~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}","endedAtMs":1798765997913,"order":0},{"name":"approve","kind":"child","target":"workflow:approval","compensation":"function","position":1,"startedAtMs":1798765997913,"children":{"key":"dd027694-9ec7-83ab-8304-cded9454cda1","started":1,"invalid":0,"isExhausted":true,"mayUndo":true,"seenWakes":1},"mayHaveEffect":true}],"cycle":0,"steps":["approve"]}', NULL, NULL, 3, 'ada', 1, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('workflow:booking', '', '7cb30f6d-296c-886c-8024-fe2b8d8163a5', 'scheduled', '', '', 0, 1, NULL, 'Step ''hotel'': Error: The vendor is down.', 1, 0, false, NULL, '2027-01-01 02:13:18.018+00', '2027-01-01 01:13:17.056127+00', '2027-01-01 01:13:17.443252+00', '2027-01-01 01:13:18.018+00', '2027-01-01 01:13:18.025604+00', 0, 2592000000, NULL, -1, NULL, '{"id":"trip","at":"2001-02-03T04:05:06.789Z","extra":null}', '{"fingerprint": "TR6/mwATuM5rFEByWGia5w=="}', NULL, '{"entries":[{"name":"flight","kind":"step","compensation":"function","position":0,"startedAtMs":1798765997456,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997726,"order":0},{"name":"hotel","kind":"step","compensation":"function","position":1,"startedAtMs":1798765997726,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997852,"setback":{"error":"Error: The vendor is down.","failures":1,"sinceMs":1798765998018,"retriedMs":3600000,"retryAtMs":1798769598018},"order":1,"compensating":{"mayHaveEffect":true}},{"name":"car","kind":"step","compensation":"function","position":2,"startedAtMs":1798765997853,"mayHaveEffect":true,"output":"{\"id\":\"trip\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":null}","endedAtMs":1798765997875,"order":2,"compensating":{},"compensatedAtMs":1798765997941}],"cycle":0,"steps":["hotel"],"failure":{"reason":"aborted","code":"declined","message":"The function aborted the run: declined"}}', NULL, NULL, 6, 'trip', 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('mail', '', '01a2cece-ed80-7b92-ac8e-7de0b3da15f5', 'completed', '', '', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.44323+00', '2027-01-01 01:13:17.733048+00', NULL, NULL, 0, 604800000, '2027-01-08 01:13:17.857633+00', -1, NULL, '{"id":"first child","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-e6a0d6ac00001702074c108f79992a77-e03b486b5f5bde16-00", "idempotencyKey": "5cf3c95f-821a-88b9-8507-e6e6b0587372"}', '{"id": "91b92263-6722-8baf-82b2-2653261f36e3", "key": "ed2896fb-a326-866c-83dd-854d741515d2", "name": "workflow:onboarding", "cycle": 0, "runId": "ada", "wakes": "always", "tenant": "", "mayUndo": false}', NULL, '{"id":"first child","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('workflow:approval', '', '71c6d178-69f3-8c1c-807f-ff708309d699', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-31 01:13:18.002+00', '2027-01-01 01:13:17.946987+00', '2027-01-01 01:13:17.988045+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"ada","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-b310e13c0000077119d4d98aa80e3616-b2b4d453a7821fe2-00", "idempotencyKey": "6b5656b3-31f3-8933-80c9-4d5b7ee09ffa"}', '{"id": "91b92263-6722-8baf-82b2-2653261f36e3", "key": "dd027694-9ec7-83ab-8304-cded9454cda1", "name": "workflow:onboarding", "cycle": 0, "runId": "ada", "wakes": "always", "tenant": "", "mayUndo": true}', '{"entries":[{"name":"decision","kind":"wait","position":0,"startedAtMs":1798765997989,"dueAtMs":1801357998002}],"cycle":0,"steps":["decision"]}', NULL, NULL, 1, 'ada', 0, NULL, NULL, NULL, NULL, NULL);
 
 INSERT INTO hf.job_account_turn (id, turn_at, from_at, rank, name, account) OVERRIDING SYSTEM VALUE VALUES (2, '2027-01-01 01:13:16.816522+00', '2027-01-01 01:13:16.816522+00', 0, 'encode', '');
 
@@ -1796,6 +3158,21 @@ INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf
 INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 2, 'overrides', '812440336966865c861d706a21b8e4e9488841e956772072f07446a15c4a1301', '2027-01-01 01:13:14.826981+00');
 INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 1, 'jobs', '3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe', '2027-01-01 01:13:14.877695+00');
 INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 1, 'workflows', 'ea8a0cd5c77e2f05d81cfb8b7d755ba022d1fb39e8bf075b85548066fa4ce4b9', '2027-01-01 01:13:14.891486+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 3, 'attempt_history', '490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9', '2027-01-03 08:30:43.962205+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 4, 'subscription_lines', '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276', '2027-01-03 08:30:44.006959+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 5, 'producers', '74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7', '2027-01-03 08:30:44.029906+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 2, 'attempt_history', '0baab9c130d25b5caf6b8504d5d4e8a3f1a77c9227134c4c889ec716e47d23e7', '2027-01-03 08:30:44.048607+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 3, 'workers', 'd49bd4e4a3a969229128f8063033d6fd5e43b6e5baec3ed6804a2142b0939128', '2027-01-03 08:30:44.070346+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 4, 'enqueue', '93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213', '2027-01-03 08:30:44.096691+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 5, 'renewals', '680f4bfec197cd1fb7a64272aff0171354f38a4ba8da25f45f82be484dfced35', '2027-01-03 08:30:44.116137+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 6, 'creation_order', '9057db28f8ed659f700b825e57bebd9a63605c5c166992f24122699bbc25205f', '2027-01-03 08:30:44.145214+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 7, 'dismissals', 'f100b9ee7c3b0a7bdd1e24e74bf2fb021629368411e4f0241ea3a190b72195a1', '2027-01-03 08:30:44.161618+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 8, 'statistics', '7f40729c36437d371a58aced8a93d640426405bb3cb0caa80f2c1636c66cd5c8', '2027-01-03 08:30:44.18459+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 9, 'worker_limits', '9f6f7daef21c2e718a7ed039c11ea1982fa1963bc680d06c9b4a88bd2adb2d52', '2027-01-03 08:30:44.200261+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 10, 'errors', '8c7cfa8bd103bf2fc944a692b2f281432be942739332575ec1973fbc0e142ab5', '2027-01-03 08:30:44.226477+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 2, 'retained_children', 'fe2a5adcbdcea260bb8e0492143f8d3c93114f9f97309f3a2015146b13db7284', '2027-01-03 08:30:44.240586+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 3, 'starts', '3bff7cf9c228b79d657f80ba638d80d3dfcbe0642867088b3d635499c4adaa14', '2027-01-03 08:30:44.256694+00');
+INSERT INTO hf.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 4, 'event_keys', '69fa002f64c0bd63057f926de112da355ce87d7591c37085e8695b95c51c0041', '2027-01-03 08:30:44.274967+00');
 
 INSERT INTO hf.owner (service, service_schema, jobs) VALUES ('worker', 'public', '{mail,encode,digest,workflow:trial,workflow:approval,workflow:onboarding,workflow:booking}');
 
@@ -1814,6 +3191,9 @@ INSERT INTO hf_ledger.inbox (id, created_at, kind, bucket, status, state, finger
 INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 1, 'core', 'e3ebc77909cbf475523139fb1eb914c4d3efe38e40b9cbf6e98614a1567c67a0', '2027-01-01 01:13:15.648997+00');
 INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 2, 'overrides', '812440336966865c861d706a21b8e4e9488841e956772072f07446a15c4a1301', '2027-01-01 01:13:15.663869+00');
 INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('service', 1, 'receipt', '0d041f83aa693d86cdbb7653118ac2cca6e81167098d4c6fe5f04383aa4ac2e3', '2027-01-01 01:13:15.721512+00');
+INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 3, 'attempt_history', '490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9', '2027-01-03 08:30:44.911503+00');
+INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 4, 'subscription_lines', '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276', '2027-01-03 08:30:44.984725+00');
+INSERT INTO hf_ledger.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 5, 'producers', '74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7', '2027-01-03 08:30:45.021471+00');
 
 INSERT INTO hf_ledger.owner (service, service_schema, jobs) VALUES ('ledger', 'ledger', '{}');
 
@@ -1823,8 +3203,8 @@ INSERT INTO hf_orders.idempotency_scope (command, scope) VALUES ('orders.place',
 
 INSERT INTO hf_orders.inbox (id, created_at, kind, bucket, status, state, fingerprint, response) VALUES ('2e459c69-10e8-dd4d-485b-a7eaac0aba1c', '2027-01-01 01:13:17.403578+00', 575672583, -1, 200, 'done', '\xb81490aa2973302bc74d4924381a3261', '{"number":1,"order":{"id":"order","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}}');
 
-INSERT INTO hf_orders.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('invoice', '', '01a2cece-ed20-7cc1-bf29-04be62056bb9', 'running', '', '', 0, 1, NULL, NULL, 0, 0, false, '01a2cece-e92f-7840-bf4b-8f40bf52a218/13', '2027-01-01 01:13:32.54299+00', '2027-01-01 01:13:17.354253+00', '2027-01-01 01:13:17.542991+00', NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"order","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL);
-INSERT INTO hf_orders.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts) VALUES ('workflow:checkout', '', '13ba81ea-b090-8bc9-8b08-a6fba6dfaccf', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:17.773+00', '2027-01-01 01:13:17.362049+00', '2027-01-01 01:13:17.599047+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"order","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "ryiLV+lVNHSBwBJwIC31PQ==", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, '{"entries":[{"name":"charge","kind":"call","target":"ledger.charge","compensation":"ledger.refund","position":0,"startedAtMs":1798765997601,"input":"{\"id\":\"order\",\"at\":\"2001-02-03T04:05:06.789Z\",\"extra\":[{\"~date\":\"2001-02-03T04:05:06.000Z\"},{\"~bigint\":\"1\"},{\"~number\":\"NaN\"},{\"~undefined\":true},{\"~~date\":1,\"~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}","sentAtMs":1798765997601,"output":"{\"number\":1,\"order\":{\"id\":\"order\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":[{\"~~date\":\"2001-02-03T04:05:06.000Z\"},{\"~~bigint\":\"1\"},{\"~~number\":\"NaN\"},{\"~~undefined\":true},{\"~~~date\":1,\"~~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}}","mayHaveEffect":true,"endedAtMs":1798765997752,"order":0},{"name":"pause","kind":"sleep","position":1,"startedAtMs":1798765997753,"dueAtMs":1798769597773}],"cycle":0,"steps":["pause"]}', NULL, NULL, 2, 'order', 0, NULL, NULL);
+INSERT INTO hf_orders.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('invoice', '', '01a2cece-ed20-7cc1-bf29-04be62056bb9', 'running', '', '', 0, 1, NULL, NULL, 0, 0, false, '01a2cece-e92f-7840-bf4b-8f40bf52a218/13', '2027-01-01 01:13:32.54299+00', '2027-01-01 01:13:17.354253+00', '2027-01-01 01:13:17.542991+00', NULL, NULL, 0, 604800000, NULL, -1, NULL, '{"id":"order","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, NULL, NULL, NULL, 0, NULL, 0, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO hf_orders.job (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, unique_key, input, context, parent, checkpoint, result, final_error, commits, run_id, wakes, cancel_reason, receipts, error_code, attempt_history, dismissed_until) VALUES ('workflow:checkout', '', '13ba81ea-b090-8bc9-8b08-a6fba6dfaccf', 'scheduled', '', '', 1, 1, NULL, NULL, 0, 0, false, NULL, '2027-01-01 02:13:17.773+00', '2027-01-01 01:13:17.362049+00', '2027-01-01 01:13:17.599047+00', NULL, NULL, 0, 2592000000, NULL, -1, NULL, '{"id":"order","at":"2001-02-03T04:05:06.789Z","extra":[{"~date":"2001-02-03T04:05:06.000Z"},{"~bigint":"1"},{"~number":"NaN"},{"~undefined":true},{"~~date":1,"~":2},"2001-02-03T04:05:06.000Z","~ \\u0000 😀"]}', '{"fingerprint": "ryiLV+lVNHSBwBJwIC31PQ==", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, '{"entries":[{"name":"charge","kind":"call","target":"ledger.charge","compensation":"ledger.refund","position":0,"startedAtMs":1798765997601,"input":"{\"id\":\"order\",\"at\":\"2001-02-03T04:05:06.789Z\",\"extra\":[{\"~date\":\"2001-02-03T04:05:06.000Z\"},{\"~bigint\":\"1\"},{\"~number\":\"NaN\"},{\"~undefined\":true},{\"~~date\":1,\"~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}","sentAtMs":1798765997601,"output":"{\"number\":1,\"order\":{\"id\":\"order\",\"at\":{\"~date\":\"2001-02-03T04:05:06.789Z\"},\"extra\":[{\"~~date\":\"2001-02-03T04:05:06.000Z\"},{\"~~bigint\":\"1\"},{\"~~number\":\"NaN\"},{\"~~undefined\":true},{\"~~~date\":1,\"~~\":2},\"2001-02-03T04:05:06.000Z\",\"~ \\\\u0000 😀\"]}}","mayHaveEffect":true,"endedAtMs":1798765997752,"order":0},{"name":"pause","kind":"sleep","position":1,"startedAtMs":1798765997753,"dueAtMs":1798769597773}],"cycle":0,"steps":["pause"]}', NULL, NULL, 2, 'order', 0, NULL, NULL, NULL, NULL, NULL);
 
 INSERT INTO hf_orders.job_schedule (name, tenant, id, cron, time_zone, key, version, input, context, slot_at, next_at, last_slot_at, last_job, error, challenged_at, bucket) VALUES ('@fees', '', '', '0 0 1 1 *', 'UTC', '', 1, NULL, '{}', '2028-01-01 00:00:00+00', '2028-01-01 00:00:00+00', NULL, NULL, NULL, NULL, -2);
 
@@ -1838,6 +3218,21 @@ INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALU
 INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 1, 'jobs', '3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe', '2027-01-01 01:13:15.851283+00');
 INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 1, 'workflows', 'ea8a0cd5c77e2f05d81cfb8b7d755ba022d1fb39e8bf075b85548066fa4ce4b9', '2027-01-01 01:13:15.86935+00');
 INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('service', 1, 'receipt', '0d041f83aa693d86cdbb7653118ac2cca6e81167098d4c6fe5f04383aa4ac2e3', '2027-01-01 01:13:15.910731+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 3, 'attempt_history', '490c3832f4cf8f9b198426380f72bf92013671c02f6befba4d8c600c207acef9', '2027-01-03 08:30:44.345401+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 4, 'subscription_lines', '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276', '2027-01-03 08:30:44.381569+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf', 5, 'producers', '74e2dc14db86a8f5d4f75efc1befd886ed042819166a7d270e646fa03b2333a7', '2027-01-03 08:30:44.412757+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 2, 'attempt_history', '0baab9c130d25b5caf6b8504d5d4e8a3f1a77c9227134c4c889ec716e47d23e7', '2027-01-03 08:30:44.432236+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 3, 'workers', 'd49bd4e4a3a969229128f8063033d6fd5e43b6e5baec3ed6804a2142b0939128', '2027-01-03 08:30:44.458617+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 4, 'enqueue', '93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213', '2027-01-03 08:30:44.486799+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 5, 'renewals', '680f4bfec197cd1fb7a64272aff0171354f38a4ba8da25f45f82be484dfced35', '2027-01-03 08:30:44.511355+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 6, 'creation_order', '9057db28f8ed659f700b825e57bebd9a63605c5c166992f24122699bbc25205f', '2027-01-03 08:30:44.550884+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 7, 'dismissals', 'f100b9ee7c3b0a7bdd1e24e74bf2fb021629368411e4f0241ea3a190b72195a1', '2027-01-03 08:30:44.585359+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 8, 'statistics', '7f40729c36437d371a58aced8a93d640426405bb3cb0caa80f2c1636c66cd5c8', '2027-01-03 08:30:44.616982+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 9, 'worker_limits', '9f6f7daef21c2e718a7ed039c11ea1982fa1963bc680d06c9b4a88bd2adb2d52', '2027-01-03 08:30:44.641294+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:jobs', 10, 'errors', '8c7cfa8bd103bf2fc944a692b2f281432be942739332575ec1973fbc0e142ab5', '2027-01-03 08:30:44.704683+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 2, 'retained_children', 'fe2a5adcbdcea260bb8e0492143f8d3c93114f9f97309f3a2015146b13db7284', '2027-01-03 08:30:44.729765+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 3, 'starts', '3bff7cf9c228b79d657f80ba638d80d3dfcbe0642867088b3d635499c4adaa14', '2027-01-03 08:30:44.761492+00');
+INSERT INTO hf_orders.migration (scope, number, name, checksum, applied_at) VALUES ('hf:workflows', 4, 'event_keys', '69fa002f64c0bd63057f926de112da355ce87d7591c37085e8695b95c51c0041', '2027-01-03 08:30:44.804496+00');
 
 INSERT INTO hf_orders.outbox (edge, partition, seq, id, key, payload, headers, due_at, created_at, bucket) VALUES ('orders>ledger', 2, 4, '01a2cece-ed53-7000-8598-5ecf5aed6e2b', '', '{"at": "2001-02-03T04:05:06.789Z", "id": "delayed", "extra": [{"~date": "2001-02-03T04:05:06.000Z"}, {"~bigint": "1"}, {"~number": "NaN"}, {"~undefined": true}, {"~": 2, "~~date": 1}, "2001-02-03T04:05:06.000Z", "~ \\u0000 😀"]}', '{"hlc": "01a2ceceed530001", "time": "2027-01-01T02:13:17.395Z", "event": "orders.reminded", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', '2027-01-01 02:13:17.403193+00', '2027-01-01 01:13:17.403216+00', -1);
 
@@ -1848,9 +3243,9 @@ INSERT INTO hf_orders.restore (is_only_row, identity, restored_at, server_starte
 INSERT INTO hf_orders.subscription (edge, event, activated_at, declared_at) VALUES ('orders>ledger', 'orders.reminded', '2027-01-01 01:13:15.984963+00', '2027-01-01 01:13:16.508754+00');
 INSERT INTO hf_orders.subscription (edge, event, activated_at, declared_at) VALUES ('orders>ledger', 'orders.placed', '2027-01-01 01:13:15.984726+00', '2027-01-01 01:13:16.508771+00');
 
-INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers) VALUES ('orders>ledger', '', '01a2cece-ed52-fc11-d211-574f917dbea3', 'blocked', '', 'orders.placed', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.403088+00', NULL, NULL, NULL, 0, 10000000000000, NULL, -1, 6, '01a2cece-ed52-7000-8747-8bf6f0f91f25', 'all', '{"at": "2001-02-03T04:05:06.789Z", "id": "blocked", "extra": null}', '{"hlc": "01a2ceceed520001", "time": "2027-01-01T01:13:17.395Z", "event": "orders.placed", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}');
-INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers) VALUES ('orders>ledger', '', '01a2cece-ed52-c326-0514-cfc3227ed3bf', 'parked', '', 'orders.placed retry', 0, 1, NULL, 'HF_HANDLER_FAILED: Error: The vendor is down.; see the service log for details, under trace 74f42474000075252b20d911a1d53c96', 1, 0, false, NULL, NULL, '2027-01-01 01:13:17.402829+00', NULL, '2027-01-01 01:13:17.779802+00', '2027-01-01 01:13:17.779802+00', 0, 10000000000000, NULL, -1, 5, '01a2cece-ed52-7000-836a-394eea4cebeb', 'all', '{"at": "2001-02-03T04:05:06.789Z", "id": "dead letter", "extra": [{"~date": "2001-02-03T04:05:06.000Z"}, {"~bigint": "1"}, {"~number": "NaN"}, {"~undefined": true}, {"~": 2, "~~date": 1}, "2001-02-03T04:05:06.000Z", "~ \\u0000 😀"]}', '{"hlc": "01a2ceceed520000", "time": "2027-01-01T01:13:17.395Z", "event": "orders.placed", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}');
-INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers) VALUES ('orders>ledger', '', '01a2cece-ed53-0075-ce1c-3b1b1ac8a197', 'scheduled', '', 'orders.reminded retry', 0, 1, NULL, 'HF_HANDLER_FAILED: Error: The vendor is down.; see the service log for details, under trace 74f42474000075252b20d911a1d53c96', 1, 0, false, NULL, '2027-01-01 02:13:17.807853+00', '2027-01-01 01:13:17.403162+00', NULL, '2027-01-01 01:13:17.779802+00', '2027-01-01 01:13:17.779802+00', 3600028.054, 10000000000000, NULL, -1, 7, '01a2cece-ed53-7000-835c-3f1ee657725c', '', '{"at": "2001-02-03T04:05:06.789Z", "id": "retrying", "extra": [{"~date": "2001-02-03T04:05:06.000Z"}, {"~bigint": "1"}, {"~number": "NaN"}, {"~undefined": true}, {"~": 2, "~~date": 1}, "2001-02-03T04:05:06.000Z", "~ \\u0000 😀"]}', '{"hlc": "01a2ceceed530000", "time": "2027-01-01T01:13:17.395Z", "event": "orders.reminded", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}');
+INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers, error_code, attempt_history) VALUES ('orders>ledger', '', '01a2cece-ed52-fc11-d211-574f917dbea3', 'blocked', '', 'orders.placed', 0, 1, NULL, NULL, 0, 0, false, NULL, NULL, '2027-01-01 01:13:17.403088+00', NULL, NULL, NULL, 0, 10000000000000, NULL, -1, 6, '01a2cece-ed52-7000-8747-8bf6f0f91f25', 'all', '{"at": "2001-02-03T04:05:06.789Z", "id": "blocked", "extra": null}', '{"hlc": "01a2ceceed520001", "time": "2027-01-01T01:13:17.395Z", "event": "orders.placed", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, NULL);
+INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers, error_code, attempt_history) VALUES ('orders>ledger', '', '01a2cece-ed52-c326-0514-cfc3227ed3bf', 'parked', '', 'orders.placed retry', 0, 1, NULL, 'HF_HANDLER_FAILED: Error: The vendor is down.; see the service log for details, under trace 74f42474000075252b20d911a1d53c96', 1, 0, false, NULL, NULL, '2027-01-01 01:13:17.402829+00', NULL, '2027-01-01 01:13:17.779802+00', '2027-01-01 01:13:17.779802+00', 0, 10000000000000, NULL, -1, 5, '01a2cece-ed52-7000-836a-394eea4cebeb', 'all', '{"at": "2001-02-03T04:05:06.789Z", "id": "dead letter", "extra": [{"~date": "2001-02-03T04:05:06.000Z"}, {"~bigint": "1"}, {"~number": "NaN"}, {"~undefined": true}, {"~": 2, "~~date": 1}, "2001-02-03T04:05:06.000Z", "~ \\u0000 😀"]}', '{"hlc": "01a2ceceed520000", "time": "2027-01-01T01:13:17.395Z", "event": "orders.placed", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, NULL);
+INSERT INTO hf_orders.waiting_event (name, tenant, id, status, account, key, priority, version, progress, error, failures, crashes, is_canceled, owner, wake_at, enqueued_at, started_at, retrying_since, setback_at, retried_ms, retention_ms, expires_at, bucket, seq, event_id, ordering_key, payload, headers, error_code, attempt_history) VALUES ('orders>ledger', '', '01a2cece-ed53-0075-ce1c-3b1b1ac8a197', 'scheduled', '', 'orders.reminded retry', 0, 1, NULL, 'HF_HANDLER_FAILED: Error: The vendor is down.; see the service log for details, under trace 74f42474000075252b20d911a1d53c96', 1, 0, false, NULL, '2027-01-01 02:13:17.807853+00', '2027-01-01 01:13:17.403162+00', NULL, '2027-01-01 01:13:17.779802+00', '2027-01-01 01:13:17.779802+00', 3600028.054, 10000000000000, NULL, -1, 7, '01a2cece-ed53-7000-835c-3f1ee657725c', '', '{"at": "2001-02-03T04:05:06.789Z", "id": "retrying", "extra": [{"~date": "2001-02-03T04:05:06.000Z"}, {"~bigint": "1"}, {"~number": "NaN"}, {"~undefined": true}, {"~": 2, "~~date": 1}, "2001-02-03T04:05:06.000Z", "~ \\u0000 😀"]}', '{"hlc": "01a2ceceed530000", "time": "2027-01-01T01:13:17.395Z", "event": "orders.reminded", "traceparent": "00-74f42474000075252b20d911a1d53c96-ac11939957bbbcf2-00"}', NULL, NULL);
 
 INSERT INTO hf_orders.workflow_release (hash, workflows, started_at) VALUES ('_LeDd4-SqGqIoShkKTv6RjGr_yZTw-nFz7VcrQnNxWk', '{checkout}', '2027-01-01 01:13:15.969112+00');
 
@@ -1932,20 +3327,41 @@ ALTER TABLE ONLY hf.job_account_turn
 ALTER TABLE ONLY hf.job_breaker
     ADD CONSTRAINT job_breaker_pkey PRIMARY KEY (scope);
 
+ALTER TABLE ONLY hf.job_declaration
+    ADD CONSTRAINT job_declaration_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY hf.job_deploy
+    ADD CONSTRAINT job_deploy_pkey PRIMARY KEY (at);
+
 ALTER TABLE ONLY hf.job_key_turn
     ADD CONSTRAINT job_key_turn_pkey PRIMARY KEY (name, account, key, turn_at, id);
 
 ALTER TABLE ONLY hf.job
     ADD CONSTRAINT job_pkey PRIMARY KEY (name, tenant, id);
 
+ALTER TABLE ONLY hf.job_process
+    ADD CONSTRAINT job_process_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY hf.job_rate
     ADD CONSTRAINT job_rate_pkey PRIMARY KEY (scope);
+
+ALTER TABLE ONLY hf.job_renewal
+    ADD CONSTRAINT job_renewal_pkey PRIMARY KEY (id, owner);
+
+ALTER TABLE ONLY hf.job_sample
+    ADD CONSTRAINT job_sample_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY hf.job_schedule
     ADD CONSTRAINT job_schedule_pkey PRIMARY KEY (name, tenant, id, bucket);
 
 ALTER TABLE ONLY hf.job_start
     ADD CONSTRAINT job_start_pkey PRIMARY KEY (owner, "position");
+
+ALTER TABLE ONLY hf.job_statistic
+    ADD CONSTRAINT job_statistic_pkey PRIMARY KEY (name, width_ms, at);
+
+ALTER TABLE ONLY hf.job_worker
+    ADD CONSTRAINT job_worker_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY hf.lease
     ADD CONSTRAINT lease_fence UNIQUE (name, token);
@@ -1958,6 +3374,9 @@ ALTER TABLE ONLY hf.migration
 
 ALTER TABLE ONLY hf.migration_progress
     ADD CONSTRAINT migration_progress_pkey PRIMARY KEY (file);
+
+ALTER TABLE ONLY hf.notification
+    ADD CONSTRAINT notification_pkey PRIMARY KEY (sender, channel, payload);
 
 ALTER TABLE ONLY hf.outbox
     ADD CONSTRAINT outbox_pkey PRIMARY KEY (edge, partition, seq);
@@ -2001,6 +3420,9 @@ ALTER TABLE ONLY hf.waiting_event_rate
 ALTER TABLE ONLY hf.waiting_event_start
     ADD CONSTRAINT waiting_event_start_pkey PRIMARY KEY (owner, "position");
 
+ALTER TABLE ONLY hf.workflow_event_key
+    ADD CONSTRAINT workflow_event_key_pkey PRIMARY KEY (run, key);
+
 ALTER TABLE ONLY hf.workflow_event
     ADD CONSTRAINT workflow_event_pkey PRIMARY KEY (run, number);
 
@@ -2009,6 +3431,9 @@ ALTER TABLE ONLY hf.workflow_output
 
 ALTER TABLE ONLY hf.workflow_release
     ADD CONSTRAINT workflow_release_pkey PRIMARY KEY (hash);
+
+ALTER TABLE ONLY hf.workflow_start
+    ADD CONSTRAINT workflow_start_pkey PRIMARY KEY (name, source, id);
 
 ALTER TABLE ONLY hf.workflow_step
     ADD CONSTRAINT workflow_step_pkey PRIMARY KEY (run, name);
@@ -2042,6 +3467,9 @@ ALTER TABLE ONLY hf_ledger.migration
 
 ALTER TABLE ONLY hf_ledger.migration_progress
     ADD CONSTRAINT migration_progress_pkey PRIMARY KEY (file);
+
+ALTER TABLE ONLY hf_ledger.notification
+    ADD CONSTRAINT notification_pkey PRIMARY KEY (sender, channel, payload);
 
 ALTER TABLE ONLY hf_ledger.outbox
     ADD CONSTRAINT outbox_pkey PRIMARY KEY (edge, partition, seq);
@@ -2109,20 +3537,41 @@ ALTER TABLE ONLY hf_orders.job_account_turn
 ALTER TABLE ONLY hf_orders.job_breaker
     ADD CONSTRAINT job_breaker_pkey PRIMARY KEY (scope);
 
+ALTER TABLE ONLY hf_orders.job_declaration
+    ADD CONSTRAINT job_declaration_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY hf_orders.job_deploy
+    ADD CONSTRAINT job_deploy_pkey PRIMARY KEY (at);
+
 ALTER TABLE ONLY hf_orders.job_key_turn
     ADD CONSTRAINT job_key_turn_pkey PRIMARY KEY (name, account, key, turn_at, id);
 
 ALTER TABLE ONLY hf_orders.job
     ADD CONSTRAINT job_pkey PRIMARY KEY (name, tenant, id);
 
+ALTER TABLE ONLY hf_orders.job_process
+    ADD CONSTRAINT job_process_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY hf_orders.job_rate
     ADD CONSTRAINT job_rate_pkey PRIMARY KEY (scope);
+
+ALTER TABLE ONLY hf_orders.job_renewal
+    ADD CONSTRAINT job_renewal_pkey PRIMARY KEY (id, owner);
+
+ALTER TABLE ONLY hf_orders.job_sample
+    ADD CONSTRAINT job_sample_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY hf_orders.job_schedule
     ADD CONSTRAINT job_schedule_pkey PRIMARY KEY (name, tenant, id, bucket);
 
 ALTER TABLE ONLY hf_orders.job_start
     ADD CONSTRAINT job_start_pkey PRIMARY KEY (owner, "position");
+
+ALTER TABLE ONLY hf_orders.job_statistic
+    ADD CONSTRAINT job_statistic_pkey PRIMARY KEY (name, width_ms, at);
+
+ALTER TABLE ONLY hf_orders.job_worker
+    ADD CONSTRAINT job_worker_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY hf_orders.lease
     ADD CONSTRAINT lease_fence UNIQUE (name, token);
@@ -2135,6 +3584,9 @@ ALTER TABLE ONLY hf_orders.migration
 
 ALTER TABLE ONLY hf_orders.migration_progress
     ADD CONSTRAINT migration_progress_pkey PRIMARY KEY (file);
+
+ALTER TABLE ONLY hf_orders.notification
+    ADD CONSTRAINT notification_pkey PRIMARY KEY (sender, channel, payload);
 
 ALTER TABLE ONLY hf_orders.outbox
     ADD CONSTRAINT outbox_pkey PRIMARY KEY (edge, partition, seq);
@@ -2178,6 +3630,9 @@ ALTER TABLE ONLY hf_orders.waiting_event_rate
 ALTER TABLE ONLY hf_orders.waiting_event_start
     ADD CONSTRAINT waiting_event_start_pkey PRIMARY KEY (owner, "position");
 
+ALTER TABLE ONLY hf_orders.workflow_event_key
+    ADD CONSTRAINT workflow_event_key_pkey PRIMARY KEY (run, key);
+
 ALTER TABLE ONLY hf_orders.workflow_event
     ADD CONSTRAINT workflow_event_pkey PRIMARY KEY (run, number);
 
@@ -2186,6 +3641,9 @@ ALTER TABLE ONLY hf_orders.workflow_output
 
 ALTER TABLE ONLY hf_orders.workflow_release
     ADD CONSTRAINT workflow_release_pkey PRIMARY KEY (hash);
+
+ALTER TABLE ONLY hf_orders.workflow_start
+    ADD CONSTRAINT workflow_start_pkey PRIMARY KEY (name, source, id);
 
 ALTER TABLE ONLY hf_orders.workflow_step
     ADD CONSTRAINT workflow_step_pkey PRIMARY KEY (run, name);
@@ -2219,6 +3677,21 @@ CASE
     ELSE 3
 END), enqueued_at) WHERE (parent IS NOT NULL);
 
+CREATE INDEX job_created ON hf.job USING btree (name, status, enqueued_at, id) WHERE ((status <> 'running'::text) AND (retention_ms >= (0)::double precision));
+
+CREATE INDEX job_error ON hf.job USING btree (name, (
+CASE
+    WHEN (expires_at IS NOT NULL) THEN 'failed'::text
+    WHEN (status = 'parked'::text) THEN 'parked'::text
+    ELSE 'retrying'::text
+END), COALESCE(expires_at, setback_at, enqueued_at), id) WHERE 
+CASE
+    WHEN (dismissed_until = expires_at) THEN false
+    WHEN (error IS NULL) THEN (status = 'failed'::text)
+    WHEN (expires_at IS NOT NULL) THEN ((status <> 'canceled'::text) AND (error_code IS DISTINCT FROM 'rejected'::text))
+    ELSE ((status = 'parked'::text) OR ((retrying_since IS NOT NULL) AND ((failures > 0) OR (error_code IS NOT NULL))))
+END;
+
 CREATE INDEX job_expiry ON hf.job USING btree (expires_at) WHERE (expires_at IS NOT NULL);
 
 CREATE INDEX job_history ON hf.job USING btree (unique_key, enqueued_at) WHERE ((unique_key IS NOT NULL) AND (enqueued_at IS NOT NULL));
@@ -2232,6 +3705,8 @@ CASE
     WHEN (crashes > 0) THEN ('-100'::integer - crashes)
     ELSE (- priority)
 END), key, wake_at, id) WHERE (status = 'ready'::text);
+
+CREATE INDEX job_renewal_expiry ON hf.job_renewal USING btree (expires_at);
 
 CREATE INDEX job_run ON hf.job USING btree (name, run_id) WHERE (run_id IS NOT NULL);
 
@@ -2265,6 +3740,8 @@ CREATE INDEX waiting_event_expiry ON hf.waiting_event USING btree (expires_at) W
 
 CREATE INDEX waiting_event_key_held ON hf.waiting_event_key_turn USING btree (held_by, turn_at) WHERE (held_by IS NOT NULL);
 
+CREATE INDEX waiting_event_key_line ON hf.waiting_event_key_turn USING btree (name, key, turn_at, id) WHERE (key <> ''::text);
+
 CREATE INDEX waiting_event_key_order ON hf.waiting_event_key_turn USING btree (name, account, rank, turn_at, id) WHERE (id > 0);
 
 CREATE INDEX waiting_event_order ON hf.waiting_event USING btree ((
@@ -2293,6 +3770,8 @@ CREATE INDEX waiting_event_suspect ON hf.waiting_event USING btree (crashes) WHE
 
 CREATE INDEX waiting_event_timer ON hf.waiting_event USING btree (status, name, wake_at) WHERE (status = ANY (ARRAY['scheduled'::text, 'blocked'::text, 'running'::text, 'parked'::text, 'failed'::text]));
 
+CREATE INDEX workflow_event_key_ordinal ON hf.workflow_event_key USING btree (run, ordinal);
+
 CREATE INDEX audit_expiry ON hf_ledger.audit USING btree (at);
 
 CREATE INDEX audit_subject ON hf_ledger.audit USING btree (kind, name, item, at);
@@ -2320,6 +3799,8 @@ CREATE INDEX waiting_event_bucket ON hf_ledger.waiting_event USING btree (bucket
 CREATE INDEX waiting_event_expiry ON hf_ledger.waiting_event USING btree (expires_at) WHERE (expires_at IS NOT NULL);
 
 CREATE INDEX waiting_event_key_held ON hf_ledger.waiting_event_key_turn USING btree (held_by, turn_at) WHERE (held_by IS NOT NULL);
+
+CREATE INDEX waiting_event_key_line ON hf_ledger.waiting_event_key_turn USING btree (name, key, turn_at, id) WHERE (key <> ''::text);
 
 CREATE INDEX waiting_event_key_order ON hf_ledger.waiting_event_key_turn USING btree (name, account, rank, turn_at, id) WHERE (id > 0);
 
@@ -2372,6 +3853,21 @@ CASE
     ELSE 3
 END), enqueued_at) WHERE (parent IS NOT NULL);
 
+CREATE INDEX job_created ON hf_orders.job USING btree (name, status, enqueued_at, id) WHERE ((status <> 'running'::text) AND (retention_ms >= (0)::double precision));
+
+CREATE INDEX job_error ON hf_orders.job USING btree (name, (
+CASE
+    WHEN (expires_at IS NOT NULL) THEN 'failed'::text
+    WHEN (status = 'parked'::text) THEN 'parked'::text
+    ELSE 'retrying'::text
+END), COALESCE(expires_at, setback_at, enqueued_at), id) WHERE 
+CASE
+    WHEN (dismissed_until = expires_at) THEN false
+    WHEN (error IS NULL) THEN (status = 'failed'::text)
+    WHEN (expires_at IS NOT NULL) THEN ((status <> 'canceled'::text) AND (error_code IS DISTINCT FROM 'rejected'::text))
+    ELSE ((status = 'parked'::text) OR ((retrying_since IS NOT NULL) AND ((failures > 0) OR (error_code IS NOT NULL))))
+END;
+
 CREATE INDEX job_expiry ON hf_orders.job USING btree (expires_at) WHERE (expires_at IS NOT NULL);
 
 CREATE INDEX job_history ON hf_orders.job USING btree (unique_key, enqueued_at) WHERE ((unique_key IS NOT NULL) AND (enqueued_at IS NOT NULL));
@@ -2385,6 +3881,8 @@ CASE
     WHEN (crashes > 0) THEN ('-100'::integer - crashes)
     ELSE (- priority)
 END), key, wake_at, id) WHERE (status = 'ready'::text);
+
+CREATE INDEX job_renewal_expiry ON hf_orders.job_renewal USING btree (expires_at);
 
 CREATE INDEX job_run ON hf_orders.job USING btree (name, run_id) WHERE (run_id IS NOT NULL);
 
@@ -2418,6 +3916,8 @@ CREATE INDEX waiting_event_expiry ON hf_orders.waiting_event USING btree (expire
 
 CREATE INDEX waiting_event_key_held ON hf_orders.waiting_event_key_turn USING btree (held_by, turn_at) WHERE (held_by IS NOT NULL);
 
+CREATE INDEX waiting_event_key_line ON hf_orders.waiting_event_key_turn USING btree (name, key, turn_at, id) WHERE (key <> ''::text);
+
 CREATE INDEX waiting_event_key_order ON hf_orders.waiting_event_key_turn USING btree (name, account, rank, turn_at, id) WHERE (id > 0);
 
 CREATE INDEX waiting_event_order ON hf_orders.waiting_event USING btree ((
@@ -2446,9 +3946,13 @@ CREATE INDEX waiting_event_suspect ON hf_orders.waiting_event USING btree (crash
 
 CREATE INDEX waiting_event_timer ON hf_orders.waiting_event USING btree (status, name, wake_at) WHERE (status = ANY (ARRAY['scheduled'::text, 'blocked'::text, 'running'::text, 'parked'::text, 'failed'::text]));
 
+CREATE INDEX workflow_event_key_ordinal ON hf_orders.workflow_event_key USING btree (run, ordinal);
+
 CREATE TRIGGER job_ended AFTER UPDATE OF expires_at ON hf.job FOR EACH ROW WHEN ((new.parent IS NOT NULL)) EXECUTE FUNCTION hf.end_child_job();
 
 CREATE TRIGGER publish AFTER INSERT OR DELETE OR UPDATE OF edge, event OR TRUNCATE ON hf.subscription FOR EACH STATEMENT EXECUTE FUNCTION hf.publish_subscriptions();
+
+CREATE CONSTRAINT TRIGGER send_notification AFTER INSERT OR DELETE ON hf.notification DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION hf.send_notification();
 
 CREATE TRIGGER work_copied AFTER INSERT ON hf.job FOR EACH ROW WHEN ((new.status = 'ready'::text)) EXECUTE FUNCTION hf.add_job_turns();
 
@@ -2472,6 +3976,8 @@ ALTER TABLE hf.waiting_event ENABLE ALWAYS TRIGGER work_updated;
 
 CREATE TRIGGER publish AFTER INSERT OR DELETE OR UPDATE OF edge, event OR TRUNCATE ON hf_ledger.subscription FOR EACH STATEMENT EXECUTE FUNCTION hf_ledger.publish_subscriptions();
 
+CREATE CONSTRAINT TRIGGER send_notification AFTER INSERT OR DELETE ON hf_ledger.notification DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION hf_ledger.send_notification();
+
 CREATE TRIGGER work_copied AFTER INSERT ON hf_ledger.waiting_event FOR EACH ROW WHEN ((new.status = 'ready'::text)) EXECUTE FUNCTION hf_ledger.add_waiting_event_turns();
 
 ALTER TABLE hf_ledger.waiting_event ENABLE REPLICA TRIGGER work_copied;
@@ -2485,6 +3991,8 @@ ALTER TABLE hf_ledger.waiting_event ENABLE ALWAYS TRIGGER work_updated;
 CREATE TRIGGER job_ended AFTER UPDATE OF expires_at ON hf_orders.job FOR EACH ROW WHEN ((new.parent IS NOT NULL)) EXECUTE FUNCTION hf_orders.end_child_job();
 
 CREATE TRIGGER publish AFTER INSERT OR DELETE OR UPDATE OF edge, event OR TRUNCATE ON hf_orders.subscription FOR EACH STATEMENT EXECUTE FUNCTION hf_orders.publish_subscriptions();
+
+CREATE CONSTRAINT TRIGGER send_notification AFTER INSERT OR DELETE ON hf_orders.notification DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION hf_orders.send_notification();
 
 CREATE TRIGGER work_copied AFTER INSERT ON hf_orders.job FOR EACH ROW WHEN ((new.status = 'ready'::text)) EXECUTE FUNCTION hf_orders.add_job_turns();
 
