@@ -1,5 +1,5 @@
 /**
- * `npm run build`: prepares the packages for `npm pack`.
+ * Prepares the packages for `npm pack`.
  *
  * The JavaScript is emitted without comments, which keeps the packages small. The declaration files keep
  * theirs, so editors still show the documentation. The runtime is bundled but not minified, because Node

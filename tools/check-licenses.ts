@@ -1,5 +1,5 @@
 /**
- * Part of `npm run pack:check`: checks the license of everything that users receive from us, which
+ * Part of `npm run release -- check`: checks the license of everything that users receive from us, which
  * is the production dependencies of each package and the code and fonts in the console's bundle.
  */
 import { globSync, readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * `npm run docs:console`: takes the README's screenshots, which show a failed payout and the market's map.
+ * `npm run docs -- console`: takes the README's screenshots, which show a failed payout and the market's map.
  *
  * With a folder as its argument, it instead saves every page there in both themes, for reviewing a change.
  */

@@ -1,6 +1,6 @@
 /**
  * Adds the map's output below each example in the TSDoc of the edge options. It runs as part of
- * `npm run docs:map`.
+ * `npm run docs -- map`.
  *
  * Each line is rendered from the declaration above it, so it always shows what that example does.
  */

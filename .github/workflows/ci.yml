@@ -4,7 +4,7 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: '17 3 * * 0'
+    - cron: '17 3 * * *'
   workflow_dispatch:
     inputs:
       full:
@@ -20,7 +20,7 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
-  # Lint, types, the public surface and `npm test` need no server and no privileges.
+  # `npm test`, lint and types need no server and no privileges.
   quick:
     runs-on: ubuntu-latest
     timeout-minutes: 20
@@ -40,8 +40,9 @@ jobs:
         arguments: >-
           ${{ fromJSON((inputs.full || github.event_name == 'schedule')
           && '["--full core", "--full adapters", "--full features", "--full failures", "--full chaos",
-          "--full simulator", "--full tools", "--full cluster", "--full searches", "--full packages"]'
-          || '["sim", "integration", "package"]') }}
+          "--full simulator", "--full tools", "--full cluster", "--full searches", "--full mutants",
+          "--full packages"]'
+          || '["slow", "integration", "package"]') }}
     container:
       # The tests install their servers from Debian 12.
       image: node:24-bookworm

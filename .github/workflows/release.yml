@@ -38,7 +38,7 @@ jobs:
           npm pkg set --workspaces repository.type=git repository.url="$url"
       - name: Pack, and publish as a dry run
         run: |
-          npm run build
+          npm run pack
           for package in holdfast dev; do
             mkdir -p "dist/$package"
             npm pack -w "packages/$package" --pack-destination "dist/$package" --silent

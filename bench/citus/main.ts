@@ -1,5 +1,5 @@
 /**
- * `npm run bench:citus -- BIN_DIR`: the subjects of `transfer` on one Citus cluster, with the coordinator's share of
+ * `npm run bench -- citus BIN_DIR`: the subjects of `transfer` on one Citus cluster, with the coordinator's share of
  * the servers' work. It is not part of `npm run bench`, because it needs PostgreSQL programs that have the extension.
  */
 import { loadavg } from 'node:os'
@@ -14,7 +14,7 @@ import { startTransfers, transferMetrics, type Variant } from '../transfer/sampl
 const ROUNDS = 7
 
 const [bin] = process.argv.slice(2)
-const problem = bin === undefined ? 'Usage: npm run bench:citus -- BIN_DIR' : findCitusProblem(bin)
+const problem = bin === undefined ? 'Usage: npm run bench -- citus BIN_DIR' : findCitusProblem(bin)
 if (problem !== undefined) {
   console.error(problem)
   process.exit(2)

@@ -111,11 +111,11 @@ test('both pages match the saved results', () => {
   assert.equal(
     withoutPadding(page + ofTargets),
     withoutPadding(expected),
-    'Run `npm run bench:page`.',
+    'Run `npm run bench -- page`.',
   )
   assert.equal(
     readFileSync(CHART_FILE, 'utf8'),
     renderComparisonChart(comparisons, readResults()),
-    'Run `npm run bench:page`.',
+    'Run `npm run bench -- page`.',
   )
 })

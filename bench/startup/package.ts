@@ -24,7 +24,7 @@ export function installRuntimePackage(
   const packageDir = join(project, 'node_modules', 'holdfast')
   mkdirSync(packageDir, { recursive: true })
 
-  execute(ROOT, 'npm', 'run', 'build')
+  execute(ROOT, process.execPath, 'tools/build.ts')
   const output = execute(
     RUNTIME_PACKAGE_DIR,
     'npm',

@@ -1,5 +1,5 @@
 /**
- * `npm run build:console`: bundles the pages into one module, which the runtime imports.
+ * `npm run prepare`: bundles the pages into one module, which the runtime imports.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * Runs the market example on a small disk, fills the disk, and then frees it. `disk-full.test.ts`
+ * Runs the market example on a small disk, fills the disk, and then frees it. `disk-full.system.test.ts`
  * starts this program in a separate mount namespace, with the path of a small tmpfs as the first
  * argument.
  *

@@ -1,5 +1,5 @@
 /**
- * A worker of `jobs.test.ts`. Arguments: the database's URL, and the file in which it logs its starts.
+ * A worker of `jobs.system.test.ts`. Arguments: the database's URL, and the file in which it logs its starts.
  */
 import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * An instance of `workflows.test.ts`. Its argument is the release. It logs the calls of its SDK to the file `SDK_LOG`.
+ * An instance of `workflows.system.test.ts`. Its argument is the release. It logs the calls of its SDK to the file `SDK_LOG`.
  */
 import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,5 +1,5 @@
 /**
- * `npm run test:citus -- BIN_DIR [FILE...]`: runs the tests of this folder, or the given ones. `BIN_DIR`
+ * `npm run test:extended -- citus BIN_DIR [FILE...]`: runs the tests of this folder, or the given ones. `BIN_DIR`
  * has PostgreSQL's programs, with the Citus extension installed. Each file starts and stops its own cluster.
  */
 import { spawnSync } from 'node:child_process'
@@ -9,7 +9,9 @@ import { findCitusProblem } from '../support/citus-cluster.ts'
 
 const [bin, ...files] = process.argv.slice(2)
 const problem =
-  bin === undefined ? 'Usage: npm run test:citus -- BIN_DIR [FILE...]' : findCitusProblem(bin)
+  bin === undefined
+    ? 'Usage: npm run test:extended -- citus BIN_DIR [FILE...]'
+    : findCitusProblem(bin)
 if (bin === undefined || problem !== undefined) {
   console.error(problem)
   process.exit(2)

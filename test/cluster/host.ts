@@ -26,7 +26,7 @@ export function run([program = '', ...args]: readonly string[], input = ''): str
 export function createNetwork(): void {
   // Outside the namespaces of `main.ts`, this would hide the machine's own /run.
   if (process.ppid !== 1 || run(['ip', '-oneline', 'address']).trim() !== '')
-    throw new Error('Start the cluster test with `npm run test:cluster`.')
+    throw new Error('Start the cluster test with `npm run test:extended -- cluster`.')
   for (const path of ['/run', '/dev/shm']) run(['mount', '-t', 'tmpfs', 'tmpfs', path])
   mkdirSync(DATA_DIRECTORY)
   const commands = [

@@ -1,5 +1,5 @@
 /**
- * `npm run test:cluster`: runs `driver.ts` in new user, network, PID, mount and IPC namespaces. See
+ * `npm run test:extended -- cluster`: runs `driver.ts` in new user, network, PID, mount and IPC namespaces. See
  * `docs/design/cluster-test.md`.
  *
  * Invariants:

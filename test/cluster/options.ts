@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 
-export const USAGE = `Usage: npm run test:cluster -- [options]
+export const USAGE = `Usage: npm run test:extended -- cluster [options]
 
   --minutes N           inject faults for at least N minutes (default: 20)
   --failovers N         and until N failovers have happened (default: 10)

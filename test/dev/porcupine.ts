@@ -1,5 +1,5 @@
 /**
- * `npm run test:porcupine -- DIRECTORY`: compares the linearizability checker with the verdicts of Porcupine
+ * `npm run test:extended -- porcupine DIRECTORY`: compares the linearizability checker with the verdicts of Porcupine
  * (github.com/anishathalye/porcupine) on histories of real stores.
  *
  * The histories are not in this repository, so this is not part of a suite. DIRECTORY holds 51 `etcd_NNN.log` files,
@@ -13,7 +13,7 @@ import { checkLinearizable, kv, register } from 'holdfast-dev/check'
 import { readJepsenRegister } from './histories/jepsen-register-log.ts'
 import { readKv } from './histories/kv-log.ts'
 
-const folder = process.argv[2] ?? assert.fail('Usage: npm run test:porcupine -- DIRECTORY')
+const folder = process.argv[2] ?? assert.fail('Usage: npm run test:extended -- porcupine DIRECTORY')
 const files = readdirSync(folder)
 
 function readText(file: string): string {

@@ -45,7 +45,7 @@ export const authorizationMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/sharding/routing/tenancy.test.ts',
+      file: 'test/features/sharding/routing/tenancy.slow.test.ts',
       test: "a rule reads its tenant's rows on the shard of its request",
     },
   },
@@ -54,7 +54,7 @@ export const authorizationMutants: readonly Mutant[] = [
     description: "a simulated user's call skips the rule",
     patches: [patch('rpc/server/auth-stages.ts', ' && !(isRequested && hasRule)', '')],
     killedBy: {
-      file: 'test/core/auth/simulation.test.ts',
+      file: 'test/core/auth/simulation.slow.test.ts',
       test: 'the principal reaches the subscriber',
     },
   },
@@ -89,7 +89,7 @@ export const authorizationMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/core/auth/tenants.test.ts',
+      file: 'test/core/auth/tenants.system.test.ts',
       test: 'starting the same ID as another user is a conflict, with or without a tenant',
     },
   },
@@ -98,7 +98,7 @@ export const authorizationMutants: readonly Mutant[] = [
     description: 'users without a tenant share the keys of a per-tenant command',
     patches: [patch('rpc/server/idempotency-scope.ts', ' && tenant !== undefined', '')],
     killedBy: {
-      file: 'test/core/auth/scoping.test.ts',
+      file: 'test/core/auth/scoping.pg.test.ts',
       test: 'users without a tenant do not share the keys of a per-tenant command',
     },
   },
@@ -113,7 +113,7 @@ export const authorizationMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/event-sourcing/streams/guide.test.ts',
+      file: 'test/features/event-sourcing/streams/guide.pg.test.ts',
       test: 'a read-only token receives no IDs, payloads or states',
     },
   },

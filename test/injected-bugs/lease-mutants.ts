@@ -5,10 +5,10 @@ import type { Patch } from './bug.ts'
 
 const LEASE = 'packages/holdfast/src/db/leases/lease.ts'
 const FENCE = 'packages/holdfast/src/db/tables/leases.ts'
-const SUITE = 'test/conformance/lease-store.test.ts'
+const SUITE = 'test/conformance/lease-store.matrix.test.ts'
 
 const TAKEOVER_WAITS = {
-  file: 'test/features/leaders/fence.test.ts',
+  file: 'test/features/leaders/fence.pg.test.ts',
   test: 'F1: a takeover waits for an open fenced transaction',
 }
 
@@ -55,7 +55,7 @@ export const leaseMutants = [
     description: 'a token does not contain the timeline',
     patches: [patch(LEASE, '::bigint << 32, 0)', '::bigint * 0, 0)')],
     killedBy: {
-      file: 'test/failures/split-brain.test.ts',
+      file: 'test/failures/split-brain.pg.test.ts',
       test: 'a standby that missed a grant does not issue its token again after a failover',
     },
   },
@@ -64,7 +64,7 @@ export const leaseMutants = [
     description: 'the fence does not check the holder',
     patches: [patch(FENCE, ' and holder = lease_holder', '')],
     killedBy: {
-      file: 'test/features/leaders/fence.test.ts',
+      file: 'test/features/leaders/fence.pg.test.ts',
       test: 'the fence rejects another holder that has the same token',
     },
   },
@@ -109,7 +109,7 @@ export const leaseMutants = [
       ),
     ],
     killedBy: {
-      file: 'test/failures/split-brain.test.ts',
+      file: 'test/failures/split-brain.pg.test.ts',
       test: 'a lease and its token survive a crash of the database',
     },
   },

@@ -1,11 +1,11 @@
 /**
- * `npm run injected-bugs`: runs the simulator against every injected bug and shrinks each failure.
+ * `npm run test:extended -- injected-bugs`: runs the simulator against every injected bug and shrinks each failure.
  *
- *   npm run injected-bugs -- --json                    prints one line of JSON for each bug
- *   npm run injected-bugs -- lost-update dual-write    runs only these bugs
- *   npm run injected-bugs -- --baseline --seeds 1000   runs the same systems without the bugs
- *   npm run injected-bugs -- --database postgres       searches on a real server
- *   npm run injected-bugs -- --no-scenario             generates the workloads, and uses no invariants
+ *   npm run test:extended -- injected-bugs --json                    prints one line of JSON for each bug
+ *   npm run test:extended -- injected-bugs lost-update dual-write    runs only these bugs
+ *   npm run test:extended -- injected-bugs --baseline --seeds 1000   runs the same systems without the bugs
+ *   npm run test:extended -- injected-bugs --database postgres       searches on a real server
+ *   npm run test:extended -- injected-bugs --no-scenario             generates the workloads, and uses no invariants
  *
  * Exits with 1 if a bug is not found within 60 CPU seconds or needs more than 3 faults, or if a
  * system fails without a bug. It also does if an explanation names an innocent operation, or if fewer than

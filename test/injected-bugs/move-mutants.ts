@@ -13,11 +13,11 @@ function patchFence(original: string, replacement: string): Patch {
 }
 
 const FENCE = {
-  file: 'test/features/sharding/routing/fence.test.ts',
+  file: 'test/features/sharding/routing/fence.pg.test.ts',
   test: 'a write commits before the seal or is rejected, and a read never sees a cleanup',
 }
 
-const file = 'test/features/sharding/moves/held.test.ts'
+const file = 'test/features/sharding/moves/held.pg.test.ts'
 const ORDER = { file, test: 'O1, O3: the target opens after the seal, and the directory follows' }
 
 /** The mutants of moves, in the order of `docs/design/mutants.md`. */
@@ -45,7 +45,7 @@ export const moveMutants: readonly Mutant[] = [
       },
     ],
     killedBy: {
-      file: 'test/features/sharding/routing/routing.test.ts',
+      file: 'test/features/sharding/routing/routing.pg.test.ts',
       test: 'an instance with a stale route neither writes nor reads the old copy',
     },
   },

@@ -8,8 +8,8 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/features/reconciliation/${file}`, original, replacement }
 }
 
-const RECONCILE = 'test/features/reconciliation/reconcile.test.ts'
-const RUN = 'test/features/reconciliation/run.test.ts'
+const RECONCILE = 'test/features/reconciliation/reconcile.pg.test.ts'
+const RUN = 'test/features/reconciliation/run.sql.test.ts'
 
 /** The mutants of reconciliation, in the order of `docs/design/mutants.md`. */
 export const reconciliationMutants: readonly Mutant[] = [
@@ -92,7 +92,7 @@ export const reconciliationMutants: readonly Mutant[] = [
     description: 'the records of a fallback are compared',
     patches: [patch('calls.ts', 'if (!outcome.degraded) return', 'return')],
     killedBy: {
-      file: 'test/dev/sim/reconciliation.test.ts',
+      file: 'test/dev/sim/reconciliation.slow.test.ts',
       test: 'K2: the fallback of a listing is not taken for its records',
     },
   },

@@ -20,7 +20,7 @@ export const replicaMutants = [
       },
     ],
     killedBy: {
-      file: 'test/failures/stale-read.test.ts',
+      file: 'test/failures/stale-read.pg.test.ts',
       test: 'a replica that has everything but the commit record does not serve the writer',
     },
   },

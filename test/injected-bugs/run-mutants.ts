@@ -1,7 +1,7 @@
 /**
- * `npm run mutants`: injects each mutant and runs the test that must then fail.
+ * `npm run test:extended -- mutants`: injects each mutant and runs the test that must then fail.
  *
- *   npm run mutants -- M4 M9   runs only these mutants
+ *   npm run test:extended -- mutants M4 M9   runs only these mutants
  *
  * Exits with 1 if a mutant survives. The regular suites show that the tests pass without mutants.
  */
@@ -21,15 +21,15 @@ const PRELOAD = fileURLToPath(new URL('./inject-mutant.ts', import.meta.url))
  * with both engines can hang, because its final hooks can run while it is starting the second.
  */
 async function isKilled(mutant: Mutant): Promise<boolean> {
-  for (const suite of ['integration', 'unit']) {
-    const results = await runTest(mutant, suite)
+  for (const engine of ['postgres', 'pglite']) {
+    const results = await runTest(mutant, engine)
     if (results.length > 0) return results.some((line) => line.startsWith('not ok'))
   }
   return false
 }
 
 /** Returns the TAP lines with the results of the named test. */
-async function runTest(mutant: Mutant, suite: string): Promise<readonly string[]> {
+async function runTest(mutant: Mutant, engine: string): Promise<readonly string[]> {
   const { file, test } = mutant.killedBy
   const child = spawn(
     execPath,
@@ -44,7 +44,7 @@ async function runTest(mutant: Mutant, suite: string): Promise<readonly string[]
       file,
     ],
     {
-      env: { ...env, TEST_SUITE: suite, HOLDFAST_MUTANT: String(mutants.indexOf(mutant)) },
+      env: { ...env, TEST_ENGINES: engine, HOLDFAST_MUTANT: String(mutants.indexOf(mutant)) },
       stdio: ['ignore', 'pipe', 'inherit'],
     },
   )

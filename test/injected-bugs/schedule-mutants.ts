@@ -8,9 +8,9 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/features/jobs/${file}`, original, replacement }
 }
 
-const SCHEDULER = 'test/features/schedules/scheduler.test.ts'
+const SCHEDULER = 'test/features/schedules/scheduler.pg.test.ts'
 const SLOTS = 'packages/holdfast/src/features/jobs/slots.test.ts'
-const SIMULATION = 'test/features/schedules/simulation.test.ts'
+const SIMULATION = 'test/features/schedules/simulation.slow.test.ts'
 
 /** The mutants of schedules, in the order of `docs/design/mutants.md`. */
 export const scheduleMutants: readonly Mutant[] = [

@@ -8,8 +8,8 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/${file}`, original, replacement }
 }
 
-const TENANTS = 'test/core/auth/tenants.test.ts'
-const PROJECTIONS = 'test/features/event-sourcing/projections/postgres.test.ts'
+const TENANTS = 'test/core/auth/tenants.system.test.ts'
+const PROJECTIONS = 'test/features/event-sourcing/projections/postgres.pg.test.ts'
 
 /** The mutants of tenancy, in the order of `docs/design/mutants.md`. */
 export const tenancyMutants: readonly Mutant[] = [
@@ -24,7 +24,7 @@ export const tenancyMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/sharding/routing/tenancy.test.ts',
+      file: 'test/features/sharding/routing/tenancy.slow.test.ts',
       test: "a scatter-gather query returns only its tenant's rows of each shard",
     },
   },
@@ -78,7 +78,7 @@ export const tenancyMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/event-sourcing/streams/followers.test.ts',
+      file: 'test/features/event-sourcing/streams/followers.pg.test.ts',
       test: "a follower with tenancy applies the history and later events as each event's tenant",
     },
   },
@@ -89,7 +89,7 @@ export const tenancyMutants: readonly Mutant[] = [
       patch('features/event-sourcing/streams/feed.ts', "tenant === '' ? null : tenant", 'null'),
     ],
     killedBy: {
-      file: 'test/features/event-sourcing/streams/streams.test.ts',
+      file: 'test/features/event-sourcing/streams/streams.sql.test.ts',
       test: "tenants with the same stream ID do not see or change each other's events",
     },
   },
@@ -125,7 +125,7 @@ export const tenancyMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/core/events/broker-reader.test.ts',
+      file: 'test/core/events/broker-reader.sql.test.ts',
       test: 'a waiting event keeps its principal and its account',
     },
   },

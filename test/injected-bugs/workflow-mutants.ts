@@ -9,7 +9,7 @@ export function patch(file: string, original: string, replacement: string): Patc
   return { file: `packages/holdfast/src/features/workflows/${file}`, original, replacement }
 }
 
-const RACES = 'test/features/workflows/races.test.ts'
+const RACES = 'test/features/workflows/races.pg.test.ts'
 const PLANNER = 'test/features/workflows/planner.test.ts'
 
 /** The workflow mutants, in the order of `docs/design/mutants.md`. */

@@ -56,10 +56,10 @@ export async function checkPgBouncer(): Promise<void> {
   installServers(postgresServers().slice(0, 1))
   await emptyProject().run(`
     cd '${ROOT}'
-    export TEST_SUITE=integration TEST_PGBOUNCER='${installTool('pgbouncer-trixie')}'
+    export TEST_ENGINES=postgres TEST_PGBOUNCER='${installTool('pgbouncer-trixie')}'
     "$TEST_PGBOUNCER" --version | grep 'PgBouncer 1.24'
-    npm run test:files -- test/core/database/regressions/pgbouncer-refuses-start.test.ts
-    TEST_DATABASE_ACCESS=pgbouncer npm run test:files -- test/conformance/database{,-values,-concurrency}.test.ts`)
+    npx node --conditions=holdfast-src --test test/core/database/regressions/pgbouncer-refuses-start.system.test.ts
+    TEST_DATABASE_ACCESS=pgbouncer npx node --conditions=holdfast-src --test test/conformance/database{,-values,-concurrency}.matrix.test.ts`)
 }
 
 /** Lints the GitHub Actions workflows of the repository and of a new project. */

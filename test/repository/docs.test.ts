@@ -1,9 +1,9 @@
 /**
  * Checks the documentation against the sources: error codes, links, ADRs and failure modes.
- * `docs/blocks.test.ts` checks the code blocks.
+ * `docs/blocks.slow.test.ts` checks the code blocks.
  */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
@@ -205,7 +205,7 @@ test('the status of each failure mode matches its test and its page', () => {
 })
 
 function stateOf(name: string): 'planned' | 'shown' | 'explained' {
-  if (!existsSync(`test/failures/${name}.test.ts`)) return 'planned'
+  if (globSync(`test/failures/${name}.*`).length === 0) return 'planned'
   return existsSync(`docs/failures/${name}.md`) ? 'explained' : 'shown'
 }
 
@@ -214,7 +214,7 @@ test('every failure-mode page and test is listed in the table', () => {
     ([, cell = '']) => /[a-z0-9-]+/.exec(cell)?.[0],
   )
   const files = [...read('test/failures/*.test.ts'), ...read('docs/failures/*.md')]
-    .map(({ path }) => path.replace(/^.*\/|(\.test\.ts|\.md)$/g, ''))
+    .map(({ path }) => path.replace(/^.*\/|\.[a-z.]+$/g, ''))
     .filter((name) => name !== 'README')
 
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** `npm run test:soak [-- --minutes N]`. See `docs/design/soak-test.md`. */
+/** `npm run test:extended -- soak [-- --minutes N]`. See `docs/design/soak-test.md`. */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * Implements `npm run stress -- events|backlog|snapshot|kills`, which stress-tests event delivery
+ * Implements `npm run test:extended -- stress events|backlog|snapshot|kills`, which stress-tests event delivery
  * on a real PostgreSQL server, or crash recovery of the embedded database. It prints one line of
  * JSON and exits with code 1 if a check fails.
  *
@@ -45,10 +45,10 @@ const run = runs[positionals[0] ?? '']
 
 if (run === undefined) {
   process.stderr.write(
-    'usage: npm run stress -- events [--events N] [--keys N] [--writers N] [--no-faults]\n' +
-      '       npm run stress -- backlog [--events N]\n' +
-      '       npm run stress -- snapshot [--minutes N]\n' +
-      '       npm run stress -- kills\n',
+    'usage: npm run test:extended -- stress events [--events N] [--keys N] [--writers N] [--no-faults]\n' +
+      '       npm run test:extended -- stress backlog [--events N]\n' +
+      '       npm run test:extended -- stress snapshot [--minutes N]\n' +
+      '       npm run test:extended -- stress kills\n',
   )
   process.exit(2)
 }

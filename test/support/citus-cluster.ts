@@ -69,7 +69,7 @@ export async function startCitus({
   settings = 'fsync = off',
   isDirect = false,
 } = {}): Promise<CitusCluster> {
-  assert.ok(bin !== undefined, 'Run this file with `npm run test:citus -- BIN_DIR FILE`.')
+  assert.ok(bin !== undefined, 'Run this file with `npm run test:extended -- citus BIN_DIR FILE`.')
   await using cleanup = new AsyncDisposableStack()
   const directory = await createPostgresDirectory(join(bin, 'postgres'))
   cleanup.defer(() => directory.remove())

@@ -69,13 +69,12 @@ async function applyAccess(url: string): Promise<string> {
   return (await createRoles(url, 'orders')).service
 }
 
-const suite = process.env['TEST_SUITE']
+const engineNames = (process.env['TEST_ENGINES'] ?? 'pglite,postgres').split(',')
 
-/** PGlite in `npm test` and `test:sim`, PostgreSQL in `test:integration`, and both in `test:files`. */
-export const engines: readonly DatabaseEngine[] = [
-  ...(suite === 'integration' ? [] : [pglite]),
-  ...(suite === 'unit' ? [] : [postgres]),
-]
+/** The engines of this run, which depend on the file's suffix (`tools/test/suites.ts`). */
+export const engines: readonly DatabaseEngine[] = [pglite, postgres].filter(({ name }) =>
+  engineNames.includes(name),
+)
 
 /** Creates an empty database on this process's PostgreSQL server and returns its URL. */
 export async function freshPostgresUrl(): Promise<string> {

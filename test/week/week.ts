@@ -1,7 +1,7 @@
 /**
  * An ordinary week: what happens to every system in production, and what must hold afterward.
  *
- * `ordinary-week.test.ts` runs it in virtual time, and its namesake in `test/chaos` on real processes.
+ * `ordinary-week.full.test.ts` runs it in virtual time, and its namesake in `test/chaos` on real processes.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,9 +1,9 @@
-/** `npm run test:servers`: installs the servers that integration tests need and that are missing. */
+/** Installs the servers that integration tests need and that are missing. */
 import { spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
+import { findServer, INSTALL_DIRECTORY, type Server } from './servers.ts'
 
 /** Debian has no API server, SeaweedFS or actionlint, and old versions of Compose, Go and Buildah. */
 const CONDA_FORGE_ONLY: ReadonlySet<Server> = new Set([
@@ -160,24 +160,4 @@ function run([program = '', ...args]: readonly string[], cwd?: string): boolean 
   const { status, error } = spawnSync(program, args, { cwd, stdio: 'inherit' })
   if (error !== undefined) console.error(`Could not run ${program}: ${error.message}`)
   return status === 0
-}
-
-if (import.meta.main) {
-  const servers = [
-    ...postgresServers(),
-    'redis-server',
-    'kafka',
-    'pgbouncer',
-    'etcd-server',
-    'chromium',
-    'nginx',
-    'seaweedfs',
-    'prometheus',
-    'kubernetes-server',
-    'docker-compose',
-    'python3',
-    'go',
-  ] as const
-  installServers(servers)
-  for (const server of servers) console.log(`${server.padEnd(18)} ${findServer(server)}`)
 }

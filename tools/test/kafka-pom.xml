@@ -1,4 +1,4 @@
-<!-- The Kafka broker and tools that `npm run test:servers` installs. -->
+<!-- The Kafka broker and tools that `install-servers.ts` installs. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>

@@ -7,6 +7,13 @@
  */
 import { availableParallelism, totalmem } from 'node:os'
 import type { Limits } from './pool.ts'
+import type { Suite } from './suites.ts'
+
+/** The memory for one process. Simulations keep several PGlite instances, and integration tests start servers. */
+const BUDGET_MB = { fast: 1_000, slow: 2_000, integration: 2_000 }
+
+/** Integration tests wait for servers about half of the time. */
+const PROCESSES_PER_CORE = { fast: 1, slow: 1, integration: 2 }
 
 /** A process takes a further file if its share of the memory has room for a whole budget, or it uses only this part. */
 const REPLACE_AT = 0.4
@@ -20,20 +27,13 @@ interface Machine {
   readonly availableMb: number
 }
 
-/**
- * One process per core, and a second one for jobs that mostly wait, as far as the memory allows `budgetMb` for each.
- * There is at least one.
- */
-export function limitsFor(budgetMb: number, machine: Machine = thisMachine()): Limits {
-  const { cores, availableMb } = machine
-  const processes = Math.max(1, Math.min(2 * cores, Math.floor(availableMb / budgetMb)))
-  const concurrency = Math.min(cores, processes)
+/** A fixed number of processes for each core, as far as the memory allows. There is at least one. */
+export function limitsFor(suite: Suite, { cores, availableMb }: Machine = thisMachine()): Limits {
+  const budgetMb = BUDGET_MB[suite]
+  const wanted = PROCESSES_PER_CORE[suite] * cores
+  const processes = Math.max(1, Math.min(wanted, Math.floor(availableMb / budgetMb)))
   const shareMb = Math.max(budgetMb, Math.min(availableMb / processes, SHARE_MB_MAX))
-  return {
-    concurrency,
-    waitingConcurrency: processes - concurrency,
-    replaceAboveMb: Math.max(shareMb - budgetMb, shareMb * REPLACE_AT),
-  }
+  return { processes, replaceAboveMb: Math.max(shareMb - budgetMb, shareMb * REPLACE_AT) }
 }
 
 function thisMachine(): Machine {

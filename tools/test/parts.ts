@@ -2,6 +2,7 @@
 
 /** A file belongs to the first part that matches it. */
 const PATTERNS = {
+  cluster: /^test\/cluster\//,
   chaos: /^test\/(chaos|stress)\//,
   failures: /^(test\/(failures|combined|week)|examples)\//,
   features: /^(test|packages\/holdfast\/src)\/features\//,

@@ -16,10 +16,6 @@ export interface Job {
   readonly label: string
   /** Only jobs with equal variables share a process. */
   readonly env: Readonly<Record<string, string>>
-  /** True if the file needs a process of its own. */
-  readonly isIsolated: boolean
-  /** True if the job uses so little CPU time that it does not need a core of its own. */
-  readonly isMostlyWaiting?: boolean
   /** True if a process that starts with this job should optimize PGlite's WebAssembly. */
   readonly isOptimized?: boolean
 }
@@ -39,10 +35,7 @@ export interface Result {
 
 /** The bounds of a pool. */
 export interface Limits {
-  /** The number of processes that take any job. */
-  readonly concurrency: number
-  /** The number of further processes, which take only jobs that mostly wait. */
-  readonly waitingConcurrency: number
+  readonly processes: number
   /** A process whose resident memory exceeds this after a file is replaced. */
   readonly replaceAboveMb: number
 }
@@ -62,22 +55,20 @@ const EXIT_TIMEOUT_MS = 5 * 60_000
 /** Starts the jobs in order, within the limits, and calls `report` as each one ends. */
 export async function runJobs(
   jobs: readonly Job[],
-  { concurrency, waitingConcurrency, replaceAboveMb }: Limits,
+  { processes, replaceAboveMb }: Limits,
   report: (result: Result) => void,
 ): Promise<void> {
   const queue = [...jobs]
-  const drain = async (index: number): Promise<void> => {
-    const take: TakeJob = (matches = () => true) => {
-      // Jobs that wait run beside each other, and not beside as many busy jobs as there are cores.
-      const isWaitingOnly = index >= concurrency || queue.some((job) => job.isMostlyWaiting)
-      const at = queue.findIndex((job) => matches(job) && (!isWaitingOnly || job.isMostlyWaiting))
-      return at === -1 ? undefined : queue.splice(at, 1)[0]
-    }
+  const take: TakeJob = (matches = () => true) => {
+    const at = queue.findIndex(matches)
+    return at === -1 ? undefined : queue.splice(at, 1)[0]
+  }
+  const drain = async (): Promise<void> => {
     for (let job = take(); job !== undefined; job = take()) {
       await runProcess(job, take, replaceAboveMb, report)
     }
   }
-  await Promise.all(Array.from({ length: concurrency + waitingConcurrency }, (_, n) => drain(n)))
+  await Promise.all(Array.from({ length: processes }, drain))
 }
 
 /** Removes the first matching job from the queue. */
@@ -117,8 +108,9 @@ function runProcess(
     if (!Array.isArray(outcome.failures)) return
     finish(outcome)
     hasFailures ||= outcome.failures.length > 0
-    const isReusable = !first.isIsolated && outcome.residentMb <= replaceAboveMb
-    current = take((job) => isReusable && !job.isIsolated && isDeepStrictEqual(job.env, first.env))
+    // A failed test may have left something running, which must not make the next file fail too.
+    const isReusable = !hasFailures && outcome.residentMb <= replaceAboveMb
+    current = take((job) => isReusable && isDeepStrictEqual(job.env, first.env))
     startedMs = performance.now()
     clearTimeout(timer)
     timer = killAfter(current === undefined ? EXIT_TIMEOUT_MS : FILE_TIMEOUT_MS)

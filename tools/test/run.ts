@@ -1,62 +1,60 @@
 /**
- * The test runner. It runs a suite, the tests of failure modes, or a part of `.ci/run --full`.
+ * `npm test`: runs the fast suite, or the named suites, files, folders and failure modes.
  *
  * Exits with 1 if a test fails or is skipped or a file has no tests, and with 2 if the run cannot start.
  */
+import { existsSync, statSync } from 'node:fs'
 import { relative } from 'node:path'
-import { failureModeFiles } from './failure-modes.ts'
+import { parseArgs } from 'node:util'
+import { failureModeFile } from './failure-modes.ts'
 import { installServers } from './install-servers.ts'
 import { limitsFor } from './limits.ts'
 import { partOf, PARTS } from './parts.ts'
 import { type Result, runJobs } from './pool.ts'
-import { jobsFor, type Suite, type SuiteJob, suiteJobs, SUITES } from './suites.ts'
-import {
-  latestTimings,
-  readTimings,
-  RECORDED_TIMINGS,
-  schedule,
-  toSeconds,
-  writeTimings,
-} from './timings.ts'
+import { allTestFiles, jobsFor, type Level, type SuiteJob, SUITES } from './suites.ts'
 
-const USAGE = `Usage: run.ts ${SUITES.join('|')} [--full] [FILE...]
-       run.ts failures [--full] [ID...]
-       run.ts part [--full] ${PARTS.join('|')}`
+const USAGE = `Usage: npm test -- [--full] [--part PART] [SUITE...] [FILE | FOLDER | FAILURE_MODE...]
+The suites are ${SUITES.join(', ')}. The parts are ${PARTS.join(', ')}.`
 
-const SLOWEST_COUNT = 10
+/** On a push, a file that takes more CPU time than this is listed at the end, so that someone makes it smaller. */
+const CPU_BUDGET_MS = { fast: 4_000, slow: 15_000, integration: 15_000 }
 
-/** The memory for one process. Simulations keep several PGlite instances, and integration tests start servers. */
-const BUDGET_MB = { unit: 1_000, other: 2_000 }
-
-const COMMANDS: Readonly<Record<Suite, string>> = {
-  unit: 'npm test',
-  sim: 'npm run test:sim',
-  integration: 'npm run test:integration',
+function selectJobs(args: readonly string[], level: Level, part?: string): readonly SuiteJob[] {
+  if (part !== undefined && !PARTS.includes(part)) throw new Error(`There is no part '${part}'.`)
+  const suites = args.filter((arg) => SUITES.some((suite) => suite === arg))
+  const names = args.filter((arg) => !suites.includes(arg))
+  if (args.length === 0 && part === undefined) suites.push('fast')
+  const files = names.length > 0 ? [...new Set(names.flatMap(findFiles))] : allTestFiles()
+  const jobs = files
+    .filter((file) => part === undefined || partOf(file) === part)
+    .flatMap((file) => jobsFor(file, level))
+    .filter(({ suite }) => suites.length === 0 || suites.includes(suite))
+  if (jobs.length === 0) throw new Error('No test file matches. A `.full.test.ts` needs --full.')
+  return jobs
 }
 
-const [command, ...args] = process.argv.slice(2).filter((arg) => arg !== '--full')
-const level = process.argv.includes('--full') ? 'full' : 'push'
-process.env['TEST_LEVEL'] = level
+function findFiles(name: string): readonly string[] {
+  if (!existsSync(name)) return [failureModeFile(name)]
+  const path = relative('.', name)
+  if (statSync(name).isFile()) return [path]
+  return allTestFiles().filter((file) => file.startsWith(`${path}/`))
+}
 
-function selectJobs(): readonly SuiteJob[] {
-  if (command === 'failures') {
-    const files = failureModeFiles(args)
-    return SUITES.flatMap((suite) => files.flatMap((file) => jobsFor(file, suite, level)))
-  }
-  if (command === 'part' && PARTS.includes(args.join())) {
-    const all = SUITES.flatMap((suite) => suiteJobs(suite, level))
-    return all.filter(({ file }) => partOf(file) === args.join())
-  }
-  const suite = SUITES.find((each) => each === command)
-  if (suite === undefined || args.some((arg) => arg.startsWith('-'))) throw new Error(USAGE)
-  if (args.length === 0) return suiteJobs(suite, level)
-  return args.flatMap((arg) => {
-    const file = relative('.', arg)
-    const selected = jobsFor(file, suite, level)
-    if (selected.length > 0) return selected
-    const other = SUITES.find((each) => jobsFor(file, each, level).length > 0) ?? suite
-    throw new Error(`${arg} is not in the ${suite} suite. Run \`${COMMANDS[other]} -- ${arg}\`.`)
+/** Selects the jobs, and installs what they need. */
+function prepare(): readonly SuiteJob[] {
+  const { values, positionals } = parseArgs({
+    options: { full: { type: 'boolean' }, part: { type: 'string' } },
+    allowPositionals: true,
   })
+  const level = values.full === true ? 'full' : 'push'
+  process.env['TEST_LEVEL'] = level
+  const jobs = selectJobs(positionals, level, values.part)
+  installServers([...new Set(jobs.flatMap(({ servers }) => servers))])
+  return jobs
+}
+
+function toSeconds(ms: number): string {
+  return (ms / 1_000).toFixed(1)
 }
 
 function formatResult({ label, wallMs, cpuMs, peakMb }: Result): string {
@@ -64,33 +62,36 @@ function formatResult({ label, wallMs, cpuMs, peakMb }: Result): string {
   return `${wall} s ${cpu} s CPU ${peakMb.toFixed(0).padStart(5)} MB  ${label}`
 }
 
+function printResult(result: Result): void {
+  console.log(`${result.failures.length > 0 ? 'FAIL' : 'ok  '} ${formatResult(result)}`)
+  for (const { name, wallMs } of result.slowTests)
+    console.log(`${toSeconds(wallMs).padStart(11)} s   ${name}`)
+  for (const failure of result.failures) console.log(`  ${failure.replaceAll('\n', '\n    ')}`)
+}
+
 let jobs: readonly SuiteJob[]
 try {
-  jobs = selectJobs()
-  if (jobs.length === 0) throw new Error("No test files found. Run from the repository's root.")
-  installServers([...new Set(jobs.flatMap(({ servers }) => servers))])
+  jobs = prepare()
 } catch (error) {
-  console.error(error instanceof Error ? error.message : error)
+  console.error(`${error instanceof Error ? error.message : String(error)}\n\n${USAGE}`)
   process.exit(2)
 }
 
 const startedMs = performance.now()
 const results: Result[] = []
-const limits = limitsFor(command === 'unit' ? BUDGET_MB.unit : BUDGET_MB.other)
-await runJobs(schedule(jobs, readTimings(RECORDED_TIMINGS)), limits, (result) => {
-  results.push(result)
-  console.log(`${result.failures.length > 0 ? 'FAIL' : 'ok  '} ${formatResult(result)}`)
-  for (const { name, wallMs } of result.slowTests)
-    console.log(`${toSeconds(wallMs).padStart(11)} s   ${name}`)
-  for (const failure of result.failures) console.log(`  ${failure.replaceAll('\n', '\n    ')}`)
-})
+const overBudget: Result[] = []
+for (const suite of SUITES) {
+  const ofSuite = jobs.filter((job) => job.suite === suite)
+  await runJobs(ofSuite, limitsFor(suite), (result) => {
+    results.push(result)
+    if (result.cpuMs > CPU_BUDGET_MS[suite]) overBudget.push(result)
+    printResult(result)
+  })
+}
 
-const succeeded = results.filter((result) => result.failures.length === 0)
-writeTimings(latestTimings(level), [...readTimings(latestTimings(level)), ...succeeded])
-
-if (results.length > SLOWEST_COUNT) {
-  const slowest = results.toSorted((a, b) => b.wallMs - a.wallMs).slice(0, SLOWEST_COUNT)
-  console.log(`\nSlowest files:\n${slowest.map(formatResult).join('\n')}`)
+if (overBudget.length > 0 && process.env['TEST_LEVEL'] === 'push') {
+  const lines = overBudget.toSorted((a, b) => b.cpuMs - a.cpuMs).map(formatResult)
+  console.log(`\nFiles that took more CPU time than their suite's budget:\n${lines.join('\n')}`)
 }
 const failures = results.flatMap((result) =>
   result.failures.map((failure) => `${result.label}: ${failure.split('\n', 1)[0]}`),

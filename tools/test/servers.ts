@@ -32,6 +32,23 @@ export type Server =
   | 'schemathesis'
   | 'patroni-4.1.5'
 
+/** What the integration suite needs. */
+export const INTEGRATION_SERVERS: readonly Server[] = [
+  ...POSTGRES_VERSIONS.map((version) => `postgresql-${version}` as const),
+  'redis-server',
+  'kafka',
+  'pgbouncer',
+  'etcd-server',
+  'chromium',
+  'nginx',
+  'seaweedfs',
+  'prometheus',
+  'kubernetes-server',
+  'docker-compose',
+  'python3',
+  'go',
+]
+
 /** The programs that are not named after their package. */
 const PROGRAMS: Partial<Record<Server, string>> = {
   'etcd-server': 'etcd',
@@ -82,18 +99,20 @@ export function findServer(server: Server): string | undefined {
   return found === undefined ? undefined : realpathSync(found)
 }
 
-/** The program of the first of these servers that is installed. Throws if none is, and always under `npm test` and `test:sim`. */
+/** The program of the first of these servers that is installed. Throws if none is, and always in a suite without servers. */
 export function requireServer(...servers: readonly Server[]): string {
   const names = servers.join(' or ')
-  if (process.env['TEST_SUITE'] === 'unit') {
+  if (process.env['TEST_ENGINES'] === 'pglite') {
     throw new Error(
-      `This test needs ${names}, but \`npm test\` runs without servers. Move it to a file of the integration ` +
-        'suite, or put it inside `if (engines.includes(postgres))`. See "Test suites" in CONTRIBUTING.md.',
+      `This test needs ${names}, but its suite runs without servers. Give its file another suffix, ` +
+        'or put it inside `if (engines.includes(postgres))`. See "Tests" in CONTRIBUTING.md.',
     )
   }
   for (const server of servers) {
     const program = findServer(server)
     if (program !== undefined) return program
   }
-  throw new Error(`${names} is not installed. Run \`npm run test:servers\` to install it.`)
+  throw new Error(
+    `${names} is not installed. \`npm test\` installs it for a \`.system.test.ts\` file.`,
+  )
 }

@@ -1,5 +1,5 @@
 /**
- * Runs the checks for caller-managed transactions (see `test/conformance/executor.test.ts`) against
+ * Runs the checks for caller-managed transactions (see `test/conformance/executor.pg.test.ts`) against
  * a generated Prisma client and a real PostgreSQL server.
  */
 import assert from 'node:assert/strict'

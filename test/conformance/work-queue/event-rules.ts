@@ -1,7 +1,7 @@
 /**
  * The rules of `docs/build/work-queue.md` for events, as tests that take the transport as a parameter.
  *
- * Events cannot use the driver of `rules.test.ts`, because their sender and their handler are in different
+ * Events cannot use the driver of `rules.pg.test.ts`, because their sender and their handler are in different
  * services, and a delivered event leaves no row. They also lack these options: `priority`, `key`, `rate`, `breaker`,
  * `concurrency.max`, `concurrency.maxPerKey`, `timeout`, `onFailed`, `retryAfter`, unique keys and checkpoints.
  */

@@ -2,7 +2,7 @@
  * Declarations that must not compile, each with the text that the compiler's message must contain.
  *
  * Each invalid line is preceded by `// @ts-expect-error <rule>: <text>`. `tsc` fails if such a line
- * compiles. `illegal.test.ts` also looks for the text in the compiler's message, so that a typo in
+ * compiles. `illegal.slow.test.ts` also looks for the text in the compiler's message, so that a typo in
  * a case is not mistaken for the rule. None of this code runs.
  */
 import {

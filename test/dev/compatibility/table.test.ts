@@ -49,7 +49,9 @@ test('the table lists exactly the tested entries', async () => {
 test('every group has a test file', async () => {
   const testFiles = listGroups().map(async (group) => {
     const folder = (await loadGroup(group))[0]?.folder
-    return folder ? new URL('sim.test.js', folder) : new URL(`${group}.test.ts`, import.meta.url)
+    return folder
+      ? new URL('sim.test.js', folder)
+      : new URL(`${group}.slow.test.ts`, import.meta.url)
   })
 
   for (const file of await Promise.all(testFiles)) assert.ok(existsSync(file), file.href)

@@ -1,5 +1,5 @@
 /**
- * `npm run test:schemathesis -- market|conduit [OPTION...]` sends requests that Schemathesis derives from
+ * `npm run test:extended -- schemathesis market|conduit [OPTION...]` sends requests that Schemathesis derives from
  * an example's OpenAPI document. It fails on a 5xx, and on a response that violates the document.
  * The options go to `schemathesis run`.
  */
@@ -27,7 +27,7 @@ const DEADLINE = 'holdfast-deadline-ms: 5000'
 const [name, ...options] = process.argv.slice(2)
 const system = [market, conduit].find((each) => each.name === name)
 if (system === undefined)
-  throw new Error('Usage: npm run test:schemathesis -- market|conduit [OPTION...]')
+  throw new Error('Usage: npm run test:extended -- schemathesis market|conduit [OPTION...]')
 
 const schemathesis = installTool('schemathesis')
 await using stack = new AsyncDisposableStack()

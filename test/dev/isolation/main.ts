@@ -1,5 +1,5 @@
 /**
- * `npm run test:isolation -- FOLDER`: compares both database engines of the simulator with a plain server.
+ * `npm run test:extended -- isolation FOLDER`: compares both database engines of the simulator with a plain server.
  *
  * The tests are not in this repository. FOLDER holds `.spec` files from `src/test/isolation/specs` of
  * PostgreSQL's sources, and `postgres.md` from github.com/ept/hermitage.
@@ -26,7 +26,7 @@ import { judgePglite, simulateSchedule } from './simulate-schedule.ts'
 const UNSUPPORTED =
   /deadlock_timeout|\bpg_(?:sleep|backend_pid|stat\w*|locks|cancel_backend|terminate_backend)\b|parallel|prepare transaction/i
 
-const folder = process.argv[2] ?? assert.fail('Usage: npm run test:isolation -- FOLDER')
+const folder = process.argv[2] ?? assert.fail('Usage: npm run test:extended -- isolation FOLDER')
 selectSimulatorPrograms()
 const server = await startPostgres([
   'deadlock_timeout=5ms',

@@ -8,7 +8,11 @@ import { optionPages, withLines } from '../../../tools/option-lines.ts'
 
 test('each example of an edge option is followed by its line from the map', () => {
   for (const [path, text] of Object.entries(optionPages()))
-    assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date; run npm run docs:map`)
+    assert.equal(
+      readFileSync(path, 'utf8'),
+      text,
+      `${path} is out of date; run npm run docs -- map`,
+    )
 })
 
 test('every option that can be declared has an example, and no two have the same line', () => {

@@ -1,5 +1,5 @@
 /**
- * Implements `npm run papers`, which prints Holdfast's results next to the published results of
+ * Implements `npm run test:extended -- papers`, which prints Holdfast's results next to the published results of
  * each experiment.
  *
  * With `-- --json`, it prints `[{ id, title, what, accepted, ours, published, ok }]`. It exits with

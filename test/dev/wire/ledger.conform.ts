@@ -1,5 +1,5 @@
 /**
- * The probes of a Holdfast service, for `test/chaos/conform.test.ts`.
+ * The probes of a Holdfast service, for `test/chaos/conform.system.test.ts`.
  */
 import { probe, type ProbeContext, type ProbeIds } from '../../../packages/dev/src/conform/index.ts'
 import { ledger, legacy } from './system.ts'

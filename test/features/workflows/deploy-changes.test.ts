@@ -1,5 +1,5 @@
 /**
- * Tests which changes to a workflow's function a run can continue on. `releases.test.ts` tests the deploys themselves.
+ * Tests which changes to a workflow's function a run can continue on. `releases.pg.test.ts` tests the deploys themselves.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -31,7 +31,7 @@ export async function checkUpgrade(): Promise<void> {
   await emptyProject().run(`cd '${ROOT}'
     cp -r test/combined '${checkout}/test'
     export TEST_PREVIOUS_CHECKOUT='${checkout}'
-    npm run test:files -- test/chaos/framework-upgrade.test.ts`)
+    npm test -- test/chaos/framework-upgrade.system.test.ts`)
 }
 
 async function checkReleases(projects: Record<Release, Project>): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * `npm run test:site`: tests the site that `npm run docs:build` has built. The file's name keeps
+ * `npm run docs -- check`: tests the site that `npm run docs -- build` has built. The file's name keeps
  * it out of the test suites, which do not build the site.
  */
 import assert from 'node:assert/strict'
@@ -12,7 +12,7 @@ import { entryFiles } from '../../../tools/compiler.ts'
 import { launchBrowser } from '../../support/browser.ts'
 
 const SITE = 'dist/site'
-assert.ok(existsSync(SITE), 'Run `npm run docs:build` first.')
+assert.ok(existsSync(SITE), 'Run `npm run docs -- build` first.')
 
 const pages = new Map(
   globSync('**/*.html', { cwd: SITE }).map((path) => [

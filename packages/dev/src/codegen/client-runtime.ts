@@ -3,7 +3,7 @@
  * keys.
  *
  * It is a string that is copied into each client, because clients run where Holdfast is not
- * installed. `test/dev/map/client.test.ts` compiles it and runs it against a real service.
+ * installed. `test/dev/map/client.slow.test.ts` compiles it and runs it against a real service.
  *
  * Invariants of the generated code:
  *   R1. A call ends within its deadline, including all attempts and backoff.

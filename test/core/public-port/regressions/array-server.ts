@@ -1,5 +1,5 @@
 /**
- * The process that `invalid-array-exhausts-memory.test.ts` attacks. It has one route for each schema
+ * The process that `invalid-array-exhausts-memory.pg.test.ts` attacks. It has one route for each schema
  * library, and answers every message with its CPU time in milliseconds.
  */
 import { scope } from 'arktype'

@@ -1,5 +1,5 @@
 /**
- * Vitest runs this file, from `../vitest.test.ts`.
+ * Vitest runs this file, from `../vitest.slow.test.ts`.
  */
 import { replace, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'

@@ -1,4 +1,4 @@
-/** The declarations of `commands-without-code.test.ts`. */
+/** The declarations of `commands-without-code.pg.test.ts`. */
 import { job, schedule, workflow } from 'holdfast'
 import { z } from 'zod'
 

@@ -1,5 +1,5 @@
 /**
- * `npm run test:workflow-programs -- [--runs N] [--seed N] [--real]`
+ * `npm run test:extended -- workflow-programs [--runs N] [--seed N] [--real]`
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'

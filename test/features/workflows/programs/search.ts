@@ -44,7 +44,7 @@ export async function searchPrograms({
   for (let done = 0; done < runs; done += BATCH_SIZE) {
     const batch = generateBatch(seed + done / BATCH_SIZE, Math.min(BATCH_SIZE, runs - done))
     const command =
-      `npm run test:workflow-programs -- --seed ${batch.seed} ` +
+      `npm run test:extended -- workflow-programs --seed ${batch.seed} ` +
       `--runs ${batch.programs.length}${isReal ? ' --real' : ''}`
     const { violations, coverage } = await run(batch).catch((cause: unknown) => {
       throw new Error(`The batch has failed. To repeat it: ${command}`, { cause })
