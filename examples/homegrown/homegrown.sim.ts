@@ -23,7 +23,6 @@ export function createScenario(entries: {
       orders: {
         entry: entries.orders,
         schema: new URL('schema/orders.sql', import.meta.url),
-        openapi: new URL('openapi.yaml', import.meta.url),
         env: { PAYMENTS_URL: 'http://payments' },
       },
       payments: {

@@ -32,8 +32,6 @@ export function observe(orderIds: typeof orderIdsByKey): void {
 
 export const scenario: SimulateOptions = {
   instances: { orders: [1, 2] },
-  // For `--generate`: one of two concurrent bookings fails on the primary key, and is then repeated.
-  allow: { races: ['ledger.bookSettlement'] },
 
   workload: async (w) => {
     orderIdsByKey = new Map()

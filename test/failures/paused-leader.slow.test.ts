@@ -3,18 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { simulateExhaustively, type SimulationResult } from '../../packages/dev/src/sim/index.ts'
+import type { SimulationResult } from 'holdfast-dev/sim'
+import { LEADER_PAUSES, simulateEachFault } from '../support/each-fault.ts'
 import { importScenario } from '../support/leaders/scenario.ts'
 import { createBooks } from '../support/leaders/system.ts'
 
 /** Pauses the leader once before each of its effects. */
 async function pauseBeforeEachEffect(checksToken: boolean): Promise<SimulationResult> {
-  return simulateExhaustively(createBooks({ checksToken }), {
-    ...importScenario,
-    seeds: [1],
-    postgres: openPgliteMemory,
-    kind: 'process-pause',
+  return simulateEachFault(createBooks({ checksToken }), importScenario, {
+    matching: LEADER_PAUSES,
     runsMax: 12,
   })
 }

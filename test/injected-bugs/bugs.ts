@@ -21,8 +21,3 @@ export const bugs: readonly Bug[] = [
   ...jobBugs,
   ...workflowBugs,
 ]
-
-/** The bugs that are not in Holdfast itself. */
-export const applicationBugs: readonly Bug[] = bugs.filter(({ patches }) =>
-  patches.every(({ file }) => !file.startsWith('packages/')),
-)

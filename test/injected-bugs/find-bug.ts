@@ -1,7 +1,7 @@
 /**
  * Injects one bug, runs seeds until one fails, shrinks the failure, and prints the result as JSON.
  *
- *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres] [--no-scenario] [--no-shrink]
+ *   node --conditions=holdfast-src test/injected-bugs/find-bug.ts lost-update [postgres] [--no-shrink]
  *
  * `--first-seed N` skips the seeds before N.
  *
@@ -19,7 +19,7 @@ import { injectBug } from './inject.ts'
 import { judgeExplanation, type Verdict } from './places.ts'
 
 /** The CPU time allowed for finding a bug, in seconds. */
-export const CPU_SECONDS_MAX = 60
+const CPU_SECONDS_MAX = 60
 
 /** The folder for the HTML report of each failing run. */
 const REPORT_FOLDER = join('.holdfast', 'injected-bugs')
@@ -50,7 +50,6 @@ const SETUP_VIOLATIONS: ReadonlySet<string> = new Set(['start', 'unsimulated-io'
 type RunSeeds = (seeds: readonly number[]) => Promise<readonly Violation[]>
 
 interface SearchOptions {
-  readonly generate: boolean
   readonly shrink: boolean
   readonly firstSeed: number
 }
@@ -58,7 +57,7 @@ interface SearchOptions {
 async function findBug(
   name: string,
   database: 'pglite' | 'postgres',
-  { generate, shrink, firstSeed }: SearchOptions,
+  { shrink, firstSeed }: SearchOptions,
 ): Promise<SearchResult> {
   const bug = bugs.find((each) => each.name === name)
   if (bug === undefined) throw new Error(`unknown bug '${name}'`)
@@ -66,7 +65,6 @@ async function findBug(
   // Import these only now, because modules that are already loaded are not patched.
   const { openPgliteMemory: postgres } = await import('../../packages/dev/src/pglite/index.ts')
   const {
-    Campaign,
     diagnose,
     renderReport,
     selectDiagramSteps,
@@ -76,13 +74,10 @@ async function findBug(
   } = await import('../../packages/dev/src/sim/index.ts')
   const { loadTarget } = await import('../../packages/dev/src/cli/sim/load-target.ts')
   const folder = fileURLToPath(new URL(`../../${bug.folder}`, import.meta.url))
-  const { system, scenario } = await loadTarget(folder, { generate })
+  const { system, scenario } = await loadTarget(folder)
   const options = { ...scenario, database, postgres }
-  const campaign = new Campaign()
   const run: RunSeeds = async (seeds) =>
-    (await simulateEach(system, { ...options, seeds, campaign })).flatMap(
-      ({ violations }) => violations,
-    )
+    (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
   const { first, seeds } = await findFirstViolation(run, firstSeed)
   if (first === undefined) assertInjected()
   const cpu = cpuSeconds()
@@ -155,14 +150,12 @@ if (import.meta.main) {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-      'no-scenario': { type: 'boolean', default: false },
       'no-shrink': { type: 'boolean', default: false },
       'first-seed': { type: 'string', default: '1' },
     },
   })
   const [name = '', database] = positionals
   const result = await findBug(name, database === 'postgres' ? 'postgres' : 'pglite', {
-    generate: values['no-scenario'],
     shrink: !values['no-shrink'],
     firstSeed: Number(values['first-seed']),
   })

@@ -5,23 +5,20 @@
  *   npm run test:extended -- injected-bugs lost-update dual-write    runs only these bugs
  *   npm run test:extended -- injected-bugs --baseline --seeds 1000   runs the same systems without the bugs
  *   npm run test:extended -- injected-bugs --database postgres       searches on a real server
- *   npm run test:extended -- injected-bugs --no-scenario             generates the workloads, and uses no invariants
  *
  * Exits with 1 if a bug is not found within 60 CPU seconds or needs more than 3 faults, or if a
  * system fails without a bug. It also does if an explanation names an innocent operation, or if fewer than
- * 90% of the explanations name the place of their bug (`places.ts`). With `--no-scenario`, it runs the
- * bugs in applications, and exits with 1 if it finds fewer than 80% of them in time, or explains one wrongly.
+ * 90% of the explanations name the place of their bug (`places.ts`).
  */
 import { execFile } from 'node:child_process'
 import { argv } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
-import { applicationBugs, bugs } from './bugs.ts'
-import { CPU_SECONDS_MAX, FAULTS_MAX, type SearchResult } from './find-bug.ts'
+import { bugs } from './bugs.ts'
+import { FAULTS_MAX, type SearchResult } from './find-bug.ts'
 import { runBaseline } from './baseline.ts'
 
 const RIGHT_SHARE_MIN = 0.9
-const FOUND_SHARE_MIN = 0.8
 
 const FIND_BUG = fileURLToPath(new URL('./find-bug.ts', import.meta.url))
 
@@ -57,18 +54,15 @@ async function main(): Promise<void> {
       json: { type: 'boolean' },
       database: { type: 'string', default: 'pglite' },
       baseline: { type: 'boolean' },
-      'no-scenario': { type: 'boolean', default: false },
       seeds: { type: 'string', default: '100' },
     },
   })
-  if (values.baseline === true)
-    return runBaseline(positionals, Number(values.seeds), values['no-scenario'])
+  if (values.baseline === true) return runBaseline(positionals, Number(values.seeds))
   const known = new Set(bugs.map(({ name }) => name))
   const unknown = positionals.find((name) => !known.has(name))
   if (unknown !== undefined) throw new Error(`unknown bug '${unknown}'`)
   if (!['pglite', 'postgres'].includes(values.database))
     throw new Error(`unknown database '${values.database}'`)
-  if (values['no-scenario']) return searchWithoutScenarios(positionals, values)
   const names = positionals.length === 0 ? [...known] : positionals
   let right = 0
   for (const name of names) {
@@ -80,25 +74,6 @@ async function main(): Promise<void> {
   if (values.json !== true)
     console.log(`${right} of ${names.length} explanations name the place of the bug`)
   if (positionals.length === 0 && right < RIGHT_SHARE_MIN * names.length) process.exitCode = 1
-}
-
-async function searchWithoutScenarios(
-  only: readonly string[],
-  { database, json }: { readonly database: string; readonly json?: boolean },
-): Promise<void> {
-  const names = only.length === 0 ? applicationBugs.map(({ name }) => name) : only
-  let count = 0
-  for (const name of names) {
-    const result = await searchForBug(name, database, '--no-scenario')
-    const { cpuSeconds, seeds, check, summary, explanation } = result
-    if (explanation === 'wrong') process.exitCode = 1
-    const found = result.found && cpuSeconds <= CPU_SECONDS_MAX
-    count += Number(found)
-    const line = `${found ? '✓' : '✗'} ${name}  ${cpuSeconds.toFixed(1)} CPU s, seed ${seeds}  ${check ?? 'not found'}\n    ${explanation}: ${summary[2] ?? ''}`
-    console.log(json === true ? JSON.stringify({ ...result, found }) : line)
-  }
-  if (json !== true) console.log(`${count} of ${names.length} bugs found without a scenario`)
-  if (count < FOUND_SHARE_MIN * names.length) process.exitCode = 1
 }
 
 function formatResult({

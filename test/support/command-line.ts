@@ -108,7 +108,7 @@ function withoutStackTrace(result: CliResult): CliResult {
 /** Makes a search use PGlite unless it names an engine, because the default depends on the machine. */
 export function withEngine(args: readonly string[]): readonly string[] {
   const [command, ...rest] = args
-  const isSearch = command === 'sim' && rest[0] !== 'init' && rest[0] !== 'record'
+  const isSearch = command === 'sim' && rest[0] !== 'init'
   return isSearch && !rest.includes('--database')
     ? [command, '--database', 'pglite', ...rest]
     : args

@@ -35,7 +35,6 @@ export type {
   Check,
   Checks,
   EngineLimit,
-  Exercised,
   FaultKind,
   Finding,
   Flow,
@@ -43,8 +42,6 @@ export type {
   FlowRequestInit,
   SweepResult,
   Vendor,
-  GeneratedUser,
-  GenerateOptions,
   CustomServer,
   CustomServerContext,
   OverrideOptions,
@@ -151,7 +148,7 @@ async function sweepScenario(
 
 /**
  * Simulates the system once for each seed. To reproduce a failing run exactly, pass `seeds:
- * [seed]`, and the violation's `sequence` if the workload was generated.
+ * [seed]`.
  *
  * Assert that `violations` is empty. Besides the scenario's own checks, it lists handler failures
  * that no injected fault explains, and operations of the workload that produced no result in any
@@ -160,9 +157,10 @@ async function sweepScenario(
  * All seeds run in the calling process. Unlike `holdfast sim`, this function cannot confirm a
  * violation in a fresh process, so list packages that keep state in `isolatedPackages`.
  *
- * @throws HF_SIM_STALLED (effect none) if a run waits for 10 seconds without advancing or using
- *   CPU. Code that never returns to the event loop is reported on standard error, and the process
- *   exits with a non-zero status.
+ * @throws HF_CONFIG_INVALID (effect none) if the options are invalid or have no `workload`.
+ *   HF_SIM_STALLED (effect none) if a run waits for 10 seconds without advancing or using CPU. Code
+ *   that never returns to the event loop is reported on standard error, and the process exits with
+ *   a non-zero status.
  *
  * @example
  * const { violations } = await simulate(market, {

@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory as postgres } from '../../../packages/dev/src/pglite/index.ts'
-import { simulateExhaustively, parseReproToken } from '../../../packages/dev/src/sim/index.ts'
+import { parseReproToken } from '../../../packages/dev/src/sim/index.ts'
 import { explain, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
 import { moveWithoutLock } from '../../../examples/bank/transfers.ts'
 import { bank as bankContract } from '../../../examples/bank/contract.ts'
 import { createBankService } from '../../../examples/bank/service.ts'
+import { simulateEachFault } from '../../support/each-fault.ts'
 import { findFailure } from '../../support/seeds.ts'
 import { bank, smallSystem } from './small-system.ts'
 
@@ -103,8 +103,8 @@ test('a repro token replays a planned fault, even after shrinking has shortened 
         (await sql(bank['~contract'])`select from meter where ticks > 1`).length === 0,
     },
   } satisfies SimulateOptions
-  const everyCrash = { ...repeated, postgres, seeds: [1], kind: 'crash', runsMax: 9 } as const
-  const { violations } = await simulateExhaustively(smallSystem, everyCrash)
+  const everyCrash = { matching: /^crash:/, runsMax: 9, stopsAtFailure: true }
+  const { violations } = await simulateEachFault(smallSystem, repeated, everyCrash)
   const [{ plan = [] } = {}] = violations
   assert.ok(violations[0])
   const { token = '' } = (await explain(smallSystem, { ...repeated, plan }, violations[0])) ?? {}

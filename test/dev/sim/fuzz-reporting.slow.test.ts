@@ -63,12 +63,4 @@ suite('reporting violations when the fuzzing run fails', () => {
     assert.match(out, /^also ran {2}1 saved regression seed \(40\)$/m)
     assert.match(errors, /a simulation worker failed: it exited with SIGKILL/)
   })
-
-  test('--mode is rejected together with options that would ignore it', async () => {
-    for (const other of ['--duration', '--check-determinism'])
-      assert.match(
-        (await sim(other, '1', '--mode', 'exhaustive-crash')).errors,
-        /--mode .* cannot be used with/,
-      )
-  })
 })

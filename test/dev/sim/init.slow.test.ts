@@ -5,22 +5,24 @@ import assert from 'node:assert/strict'
 import { readFile, symlink } from 'node:fs/promises'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { simulate, type SimulationResult } from 'holdfast-dev/sim'
+import type { Flow, SweepResult } from 'holdfast-dev/sim'
 import { findEntry } from '../../../packages/dev/src/cli/sim/init/find-entry.ts'
 import { findSchema } from '../../../packages/dev/src/cli/sim/init/find-schema.ts'
 import { ProjectFiles } from '../../../packages/dev/src/cli/sim/init/project-files.ts'
 import { loadTarget } from '../../../packages/dev/src/cli/sim/load-target.ts'
 import { runCli } from '../../support/command-line.ts'
 import { type Project, project } from '../../support/sim-project.ts'
+import { sweepSome } from './sweep/sweep-some.ts'
 
 const folderOf = (files: Project): string => fileURLToPath(files.url('.'))
 
 const init = async (files: Project, ...args: readonly string[]) =>
   runCli(['sim', 'init', ...args], {}, folderOf(files))
 
-async function runScenario(files: Project): Promise<SimulationResult> {
+/** Runs the scenario's own flow, or this one, without disturbances. */
+async function runScenario(files: Project, flow?: Flow): Promise<SweepResult> {
   const { system, scenario } = await loadTarget(folderOf(files))
-  return simulate(system, { ...scenario, seeds: 1, faults: [] })
+  return sweepSome({ system, scenario: { ...scenario, ...(flow && { flows: { flow } }) } }, /^$/)
 }
 
 test('the scenario of a project with Knex migrations runs, has no secrets, and is not overwritten', async (t) => {
@@ -29,7 +31,6 @@ test('the scenario of a project with Knex migrations runs, has no secrets, and i
       '{"name":"@acme/Shop_API","type":"commonjs","scripts":{"start":"node -r dotenv/config src/server"}}',
     '.env':
       'JWT_SECRET=do-not-copy\nSMTP_HOST=do-not-copy\nCREDIT_URL=https://me:do-not-copy@api.credits.example/v1\nSELF_URL=http://localhost:3000',
-    'docs/openapi.json': '{"openapi":"3.1.0","paths":{"/":{"post":{}}}}',
     'knexfile.js': "module.exports = { client: 'pg', connection: process.env.DATABASE_URL }",
     'migrations/1_items.js':
       "exports.up = (knex) => knex.schema.createTable('items', (t) => t.increments())\nexports.down = () => {}",
@@ -43,17 +44,20 @@ require('express')().post('/', async (_, response) => response.json(await knex('
   const first = await init(files)
   const text = await readFile(files.url('shop-api.sim.mjs'), 'utf8')
   const second = await init(files, 'src/server.js')
-  const { violations, outcomes } = await runScenario(files)
+  const { findings } = await runScenario(files, async (app) => {
+    const response = await app.fetch('/', { method: 'POST' })
+    assert.deepEqual(await response.json(), [{ id: 1 }])
+  })
 
   assert.equal(first.code, 0, first.errors)
   assert.match(text, /POST \/ \(src\/server\.js\)/)
   assert.match(text, /\/\/ hosts: \{ 'api\.credits\.example': null \},/)
   assert.doesNotMatch(text + first.out + first.errors, /do-not-copy/)
   assert.match(second.out + second.errors, /already has a scenario, shop-api\.sim\.mjs/)
-  assert.deepEqual([violations, Object.keys(outcomes)], [[], ['shop-api POST /']])
+  assert.deepEqual(findings, [])
 })
 
-test('a project with Redis, BullMQ and SMTP gets fakes, and its served document is used', async (t) => {
+test('a project with Redis, BullMQ and SMTP gets fakes', async (t) => {
   const files = await project(t, {
     'package.json': JSON.stringify({
       name: 'mailer',
@@ -73,33 +77,41 @@ new Worker('mail', async ({ data }) => {
   await pool.query('insert into sent values ($1, $2)', [data.number, accepted[0]])
 })
 express()
-  .get('/openapi.json', (_, response) => response.json({ openapi: '3.1.0', paths: { '/mails': { post: {} } } }))
   .post('/mails', async (_, response) => response.json(await queue.add('mail', { number: await redis.incr('n') })))
   .listen(3000)`,
   })
   await symlink(new URL('../../../node_modules', import.meta.url), files.url('node_modules'))
 
   const { out } = await init(files)
-  const { violations, outcomes, writes } = await runScenario(files)
+  const { findings } = await runScenario(files, async (app) => {
+    await app.fetch('/mails', { method: 'POST' })
+    await app.advance('1s')
+    const sent = await app.sql('mailer')`select * from sent`
+    assert.deepEqual(sent, [{ number: 1, accepted: 'ada@example.com' }])
+  })
 
   assert.match(out, /sim-fakes\/bullmq\.cjs[^]*not checked/)
-  assert.deepEqual([violations, Object.keys(outcomes)], [[], ['mailer POST /mails']])
-  assert.ok(writes > 0)
+  assert.deepEqual(findings, [])
 })
 
-test('the scenario of a Holdfast project generates requests', async (t) => {
+test('the scenario of a Holdfast project runs, and says that its flow needs requests', async (t) => {
   const source = new URL('counter/system.ts', import.meta.url)
   const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
 
   await init(files)
-  const { violations, outcomes } = await runScenario(files)
+  const { findings, unchecked } = await runScenario(files)
 
-  assert.deepEqual(
-    violations.map(({ check }) => check),
-    ['the workload writes data'],
-    'it counts only in memory',
-  )
-  assert.ok(outcomes['counter.count']?.['200'])
+  assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+})
+
+test('holdfast sim says what to write if there is neither a flow nor a workload', async (t) => {
+  const source = new URL('counter/system.ts', import.meta.url)
+  const files = await project(t, { 'system.ts': `export * from '${source.href}'` })
+
+  const { code, output } = await files.holdfast('sim')
+
+  assert.equal(code, 2)
+  assert.match(output, /nothing to simulate[^]*holdfast sim init[^]*flows: \{/)
 })
 
 for (const [scripts, entry] of [
@@ -176,10 +188,6 @@ test("only the files in Drizzle's journal are applied", async (t) => {
 
   await init(files)
 
-  const { violations } = await runScenario(files)
-  assert.deepEqual(
-    violations.map(({ check }) => check),
-    ['the workload writes data'],
-    'the program starts, but has no known requests',
-  )
+  const { findings, unchecked } = await runScenario(files)
+  assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
 })

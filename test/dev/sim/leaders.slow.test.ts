@@ -8,8 +8,8 @@ import { leader } from 'holdfast/leaders'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
-import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'
 import { simulateEach } from '../../../packages/dev/src/sim/run/simulate.ts'
+import { LEADER_PAUSES, simulateEachFault } from '../../support/each-fault.ts'
 import { importScenario } from '../../support/leaders/scenario.ts'
 import { createBooks, toBank } from '../../support/leaders/system.ts'
 import { byLevel, isFull } from '../../support/level.ts'
@@ -78,16 +78,19 @@ test('the simulator reports a fence that lets a replaced leader commit', async (
     ],
   })
 
-  const { violations } = await simulateExhaustively(unfenced, {
-    workload: async () => {
-      hasDisabled = false
+  const workload = (): void => {
+    hasDisabled = false
+  }
+
+  const { violations } = await simulateEachFault(
+    unfenced,
+    { workload },
+    {
+      matching: LEADER_PAUSES,
+      runsMax: 10,
+      stopsAtFailure: !isFull,
     },
-    seeds: [1],
-    postgres: openPgliteMemory,
-    kind: 'process-pause',
-    runsMax: 10,
-    stopsAtFailure: !isFull,
-  })
+  )
 
   assert.ok(violations.length > 0)
   for (const { check, plan = [] } of violations) {

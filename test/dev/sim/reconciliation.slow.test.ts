@@ -5,8 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pagedRecords } from 'holdfast/reconciliation'
 import { type CheckContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
-import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
-import { simulateExhaustively } from '../../../packages/dev/src/sim/index.ts'
+import { simulateEachFault } from '../../support/each-fault.ts'
 import { byLevel } from '../../support/level.ts'
 import {
   isInSync,
@@ -29,11 +28,7 @@ test('with all faults, dropped items are repaired, and none twice', async () => 
 
 test('R1: a repair whose leader crashes is repeated with the same key', async () => {
   // This repair leaves the difference in place, so only its key keeps it from taking effect again.
-  const result = await simulateExhaustively(createMirror({ drops: isLost }), {
-    seeds: [1],
-    postgres: openPgliteMemory,
-    kind: 'crash',
-    runsMax: 40,
+  const scenario: SimulateOptions = {
     workload: async (w) => {
       await put(w, { id: 'lost', value: 'has no effect' })
       await w.sleep('3s')
@@ -46,6 +41,11 @@ test('R1: a repair whose leader crashes is repeated with the same key', async ()
       'it took effect once': async (context) =>
         assert.deepEqual(await listRepairs(context), ['lost']),
     },
+  }
+
+  const result = await simulateEachFault(createMirror({ drops: isLost }), scenario, {
+    matching: /^crash:/,
+    runsMax: 40,
   })
 
   assertProtected(result, ['crash'])

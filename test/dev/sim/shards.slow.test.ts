@@ -6,11 +6,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explain, simulate, type CheckContext, type SimulateOptions } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
-import {
-  parseReproToken,
-  simulateEach,
-  simulateExhaustively,
-} from '../../../packages/dev/src/sim/index.ts'
+import { parseReproToken, simulateEach } from '../../../packages/dev/src/sim/index.ts'
+import { simulateEachFault } from '../../support/each-fault.ts'
 import { byLevel, isFull } from '../../support/level.ts'
 import { bank, bankScenario, deposit, POISON, shardedBank } from './sharded/system.ts'
 
@@ -72,12 +69,16 @@ if (isFull)
     assert.equal(one.traceHash, other.traceHash)
   })
 
-test('exhaustive crashes include a move, and hit the service and its shards', async () => {
-  const options = { ...small, ...engine, seeds: [1], kind: 'crash', runsMax: 7 * SCALE } as const
+test('a move survives crashes of the service and its shards', async () => {
+  const [idle] = await simulateEach(shardedBank, { ...small, ...engine, seeds: [1], plan: [] })
+  const moves = idle?.injectionPoints.filter((name) => name.startsWith('shard-move:')) ?? []
+  // A third of the way into the workload, a bucket has both data and traffic.
+  const move = moves[Math.floor(moves.length / 3)] ?? assert.fail()
 
-  const { violations, faultsFired, seeds, coverage } = await simulateExhaustively(
+  const { violations, faultsFired, seeds, coverage } = await simulateEachFault(
     shardedBank,
-    options,
+    { ...small, plan: [move] },
+    { matching: /^crash:/, runsMax: 7 * SCALE },
   )
 
   assert.deepEqual(violations, [])

@@ -2,8 +2,7 @@
  * Simulation scenario that checks invariants S1 to S4 of `../events.ts` under message loss,
  * duplication, delays and crashes.
  *
- * `npm run holdfast -- sim test/stress/world --seeds 2000` runs it with random faults. `--mode
- * exhaustive-crash` crashes at each commit of one run in turn.
+ * `npm run holdfast -- sim test/stress/world --seeds 2000` runs it with random faults.
  */
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { writers } from './system.ts'

@@ -7,7 +7,6 @@ import { EmptyState } from '../components/empty-state.tsx'
 import { Loaded, Notice } from '../components/loaded.tsx'
 import { LogTable } from '../components/log-table.tsx'
 import { Card, Page } from '../components/page.tsx'
-import { toast } from '../components/toast.tsx'
 import { CopyButton, Time, TraceLink } from '../components/values.tsx'
 import { countOf, formatCount, formatDuration } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
@@ -30,11 +29,6 @@ export function TracePage() {
     <>
       <span class="mono muted">{id.slice(0, 32)}</span>
       <CopyButton text={id} label="Copy the trace ID" />
-      {trace !== undefined && (
-        <button type="button" class="button" onClick={() => saveForSimulator(trace)}>
-          Reproduce in the simulator
-        </button>
-      )}
     </>
   )
   const parent = { label: 'Traces', url: pageUrl('traces') }
@@ -55,21 +49,6 @@ export function TracePage() {
       )}
     </Page>
   )
-}
-
-/** Downloads the spans and their inputs, without the logs, outputs and SQL parameters. */
-function saveForSimulator({ traceId, spans, values }: Trace): void {
-  const inputs = Object.entries(values).map(([spanId, { input }]) => [spanId, { input }])
-  const text = JSON.stringify({ spans, values: Object.fromEntries(inputs) }, null, 2)
-  const link = document.createElement('a')
-  link.download = `trace-${traceId.slice(0, 8)}.json`
-  link.href = URL.createObjectURL(new Blob([text], { type: 'application/json' }))
-  link.click()
-  URL.revokeObjectURL(link.href)
-  toast.set({
-    tone: 'good',
-    message: `Move the download to your project, and run: npx --no-install holdfast sim --from-trace ${link.download}`,
-  })
 }
 
 function TraceView({ trace }: { trace: Trace }) {

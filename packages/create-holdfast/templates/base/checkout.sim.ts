@@ -1,12 +1,22 @@
-// `npm run sim` generates requests from the contracts, and sends them while it crashes services and
-// drops messages. It finds races and repeated effects by itself. This file adds the rules of this shop.
+// `npm run sim` runs the workload many times, while it crashes services and drops messages, and checks
+// the invariants in each run.
 import assert from 'node:assert/strict'
 import type { Scenario } from 'holdfast-dev/sim'
+import { orders } from './orders/contract.ts'
 import { paymentsStub } from './payments/stub.ts'
 
 const INITIAL_STOCK = { mug: 100, sofa: 5 }
 
 export const scenario: Scenario = {
+  // Ten customers order at once, and repeat their requests until they get a response. The card is
+  // declined for a sofa.
+  workload: async (w) => {
+    await w.concurrently(10, (n) => {
+      const order = { orderId: `o${n}`, sku: n % 3 === 0 ? 'sofa' : 'mug', quantity: 2 }
+      return w.retryUntilResolved(() => w.client(orders).place.outcome(order))
+    })
+  },
+
   // These invariants are checked after the faults have stopped and the system has recovered.
   finally: {
     'no order stays pending': async ({ sql }) =>

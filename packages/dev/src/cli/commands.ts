@@ -25,14 +25,6 @@ const TARGET_ARGUMENT = [
   'folder with a system.ts, or a program with a .sim.ts file next to it',
   '.',
 ] as const
-const GENERATE_OPTION = [
-  '--generate',
-  "generate requests in place of the scenario's workload and its invariants",
-] as const
-const TRACE_OPTION = [
-  '--from-trace <file>',
-  'reproduce the requests and failed calls of a trace, from OTLP JSON or the console',
-] as const
 const DEV_SETTINGS = `
 Environment:
   PORT          public port (default: 4000); services follow in alphabetical order
@@ -189,29 +181,19 @@ function addSimCommand(cli: Command): void {
     )
     .argument(...TARGET_ARGUMENT)
     .option('--flow <text>', 'sweep only the flows whose names contain this text')
-    .option(
-      '--seeds <count>',
-      'number of seeds to run (default: 100, or about a minute without a workload)',
-    )
+    .option('--seeds <count>', 'number of seeds to run (default: 100)')
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
     .option(
       '--database <engine>',
       'pglite, or postgres for a temporary real server (default: postgres if it is installed)',
     )
-    .option(...GENERATE_OPTION)
-    .option(...TRACE_OPTION)
     .option('--keep-going', 'go on after the first failure')
     .option(
       '--strict',
-      'also fail if something was not checked, such as an operation that never succeeded',
+      'also fail if the sweep has not checked something, such as an operation that never succeeded',
     )
     .option('--coverage', 'list the outcomes, the injected faults and what was not covered')
-    .option(
-      '--mode <name>',
-      'random, exhaustive-crash, exhaustive-partition or exhaustive-leader-pause',
-      'random',
-    )
     .option(
       '--previous-version <version>',
       'run a previous version alongside this one, such as git:main',
@@ -233,15 +215,6 @@ function addSimCommand(cli: Command): void {
     .description('inspect a project and write its first scenario')
     .argument('[path]', "the project's folder, or the file that starts its server", '.')
     .action(async (path) => (await import('./sim/init/init.ts')).init(path))
-  sim
-    .command('record')
-    .description('save HTTP requests, without credentials, as a workload for the simulator')
-    .argument('<name>', 'writes NAME.recording.json')
-    .argument(
-      '<source...>',
-      'a HAR file, or after -- a command that serves requests, such as npm test or npm run dev',
-    )
-    .action(async (name, source) => (await import('./sim/record/record.ts')).record(name, source))
 }
 
 function addTestingCommands(cli: Command): void {
@@ -255,8 +228,6 @@ function addTestingCommands(cli: Command): void {
       '--previous-version <version>',
       'previous version used in the original run, such as git:main',
     )
-    .option(...GENERATE_OPTION)
-    .option(...TRACE_OPTION)
     .option(...JSON_OPTION)
     .action(async (seed, folder, options) =>
       (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>

@@ -3,15 +3,10 @@
  * invariants, and shrinks a failing seed. Start with `run/run.ts`.
  */
 export { diagnose } from './explain/diagnosis/root-cause.ts'
-export {
-  listEvidence,
-  selectDiagramSteps,
-  summarizeFailure,
-} from './explain/diagnosis/explanation.ts'
+export { selectDiagramSteps, summarizeFailure } from './explain/diagnosis/explanation.ts'
 export type { EngineLimit } from './database/engine-limit.ts'
 export { useDiskCache } from './node/disk-cache.ts'
 export type { FaultCoverage } from './kernel/faults/coverage.ts'
-export { simulateExhaustively, type ExhaustiveFaultKind } from './run/exhaustive.ts'
 export type { FaultKind } from './kernel/faults/fault.ts'
 export type { InteractiveRun } from './run/interactive/interactive-run.ts'
 export { InteractiveSystem } from './run/interactive/interactive-system.ts'
@@ -19,7 +14,7 @@ export type { Check, Checks, CheckContext, ReadSql } from './checks/invariants/i
 export { createSqlFunction } from './checks/invariants/invariants.ts'
 export { observeSimulation } from './run/observe-simulation.ts'
 export type { Scenario, SimulateOptions, SimulateOptionsWithEngine } from './run/options.ts'
-export type { Exercised, SeedResult, SimulationResult } from './run/results.ts'
+export type { SeedResult, SimulationResult } from './run/results.ts'
 export type { Outcomes } from './checks/verdict/outcomes.ts'
 export { STARTS_WITHOUT_FAULTS, type Violation, type ViolationKind } from './checks/violation.ts'
 export type { Allow, AllowedError } from './checks/verdict/allow.ts'
@@ -39,18 +34,15 @@ export {
   parseReproToken,
   formatReproToken,
 } from './explain/shrink/repro-token.ts'
-export type { ShrinkControl } from './explain/shrink/shrink-generated.ts'
-export { Campaign, type Corpus } from './run/campaign.ts'
-export { encodeSequence } from './requests/sequence.ts'
 export { shrink } from './explain/shrink/shrink.ts'
 export type { ShrinkResult } from './explain/shrink/shrink-result.ts'
 export { shrinkSimplest, selectSimplestViolation } from './explain/shrink/simpler-seed.ts'
 export { isSameCheck } from './explain/shrink/trial-runner.ts'
-export { prepareSimulation, simulate, simulateEach } from './run/simulate.ts'
+export { simulate, simulateEach } from './run/simulate.ts'
 export { mergeSummaries, summarize, VIOLATIONS_MAX } from './run/summary.ts'
 export type { Vendor } from './cluster/vendors.ts'
 export type { Flow, FlowContext, FlowRequestInit } from './run/sweep/flow.ts'
-export { countDisturbances, formatFinding, formatSweep } from './run/sweep/report.ts'
+export { countDisturbances, formatSweep } from './run/sweep/report.ts'
 export {
   type Finding,
   isSweepToken,
@@ -60,17 +52,13 @@ export {
 } from './run/sweep/sweep.ts'
 export { createSweeper, type Sweeper } from './run/sweep/sweeper.ts'
 export { validateScenario } from './run/validate-options.ts'
-export { isMostlyMissed, withResultCheck } from './run/result-check.ts'
+export { withResultCheck } from './run/result-check.ts'
 export type { Client, WorkloadContext } from './cluster/workload.ts'
 export { signWebhook, SIMULATED_WEBHOOK_SECRET, type WebhookToSign } from './cluster/public-http.ts'
 export { readEvents, type ServerSentEvent } from './cluster/streamed-responses.ts'
 export { chooseNeglectedFaults } from './run/neglected-faults.ts'
-export type { GenerateOptions } from './requests/options.ts'
-export { listSecretFields } from './requests/recording.ts'
-export type { GeneratedUser } from './requests/session.ts'
-export { convertHar } from './requests/har.ts'
 export { warn } from './node/warn.ts'
-export { readDocument, readText } from './node/read-document.ts'
+export { readDocument } from './node/read-document.ts'
 export { type PublishedMessage, publishMessage } from './cluster/publish.ts'
 export type { OverrideOptions } from './cluster/direct-access.ts'
 export { createWorkerProgram } from './cluster/program.ts'

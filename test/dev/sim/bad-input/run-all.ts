@@ -12,7 +12,7 @@ for (const file of process.argv.slice(2)) {
   process.stdout.write(`== ${basename(file)}\n`)
   process.exitCode = 0
   try {
-    await sim(file, { seeds: '1', seed: '1', workers: '1', mode: 'random' })
+    await sim(file, { seeds: '1', seed: '1', workers: '1' })
   } catch (error) {
     reportFailure(error, false)
   }

@@ -299,9 +299,9 @@ describe('every operation of the workload must produce a result', () => {
     assert.deepEqual(checksOf(result), ['no-result: shop GET /item/:id produces a result'])
   })
 
-  test('the exhaustive modes print the outcomes and exit with 1', async (t) => {
+  test('--coverage prints the outcomes', async (t) => {
     const files = await project(t, {})
-    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '1', '--mode', 'exhaustive-crash']
+    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '1']
 
     const { code, output } = await files.holdfast(...args, '--coverage')
 

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, service, sql, system } from 'holdfast'
-import { simulate } from 'holdfast-dev/sim'
+import type { Flow } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { sweepSome } from '../sweep/sweep-some.ts'
 
 const water = contract('water', {
   use: command({ input: z.object({ amount: z.literal(2) }), idempotencyKey: 'from-caller' }),
@@ -22,13 +23,15 @@ test('a lost update in the last of seven columns shows both of its values', asyn
     },
   })
 
-  const { violations } = await simulate(system('utility', { services: [own] }), {
-    seeds: 1,
-    faults: [],
-  })
+  const flow: Flow = async (app) => {
+    await app.client(water).use({ amount: 2 })
+    await app.client(water).use({ amount: 2 })
+  }
 
-  assert.match(
-    violations[0]?.evidence?.join('\n') ?? '',
-    /^- .*"liters":4,…}\n\+ .*"liters":2,…}$/m,
+  const { findings } = await sweepSome(
+    { system: system('utility', { services: [own] }), scenario: { flows: { flow } } },
+    /2\) arrives while .* before `update meters/,
   )
+
+  assert.match(findings[0]?.evidence.join('\n') ?? '', /^- .*"liters":4,…}\n\+ .*"liters":2,…}$/m)
 })

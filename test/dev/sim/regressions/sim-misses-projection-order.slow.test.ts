@@ -25,7 +25,11 @@ const workload: Scenario['workload'] = async (w) => {
 }
 
 /** Returns the evidence of the violation, if all streams set one row to the SQL expression `value`. */
-async function run(t: TestContext, value: string, scenario: Scenario): Promise<string | undefined> {
+async function run(
+  t: TestContext,
+  value: string,
+  scenario: Scenario = {},
+): Promise<string | undefined> {
   const files = await project(t, {
     'migrations/0001_latest.sql': 'create table latest (id int primary key, author text)',
   })
@@ -56,21 +60,18 @@ async function run(t: TestContext, value: string, scenario: Scenario): Promise<s
   const { violations, engineLimits } = await simulate(system('notes', { services: [own] }), {
     seeds: 1,
     faults: [],
+    workload,
     ...scenario,
   })
   assert.deepEqual(engineLimits, [])
   return violations[0] && String(violations[0].evidence)
 }
 
-test('a projection that depends on the order across streams is reported, with or without a workload', async (t) => {
-  for (const scenario of [{ workload }, {}])
-    assert.match(
-      (await run(t, '$1', scenario)) ?? '',
-      /^Rebuilt .*- notes\.latest .*\+ notes\.latest /,
-    )
+test('a projection that depends on the order across streams is reported', async (t) => {
+  assert.match((await run(t, '$1')) ?? '', /^Rebuilt .*- notes\.latest .*\+ notes\.latest /)
 })
 
 test('a projection passes if its updates commute, or its table is allowed to differ', async (t) => {
-  assert.equal(await run(t, 'greatest(latest.author, $1)', { workload }), undefined)
-  assert.equal(await run(t, '$1', { workload, allow: { data: ['notes.latest'] } }), undefined)
+  assert.equal(await run(t, 'greatest(latest.author, $1)'), undefined)
+  assert.equal(await run(t, '$1', { allow: { data: ['notes.latest'] } }), undefined)
 })

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { simulate } from 'holdfast-dev/sim'
 import { loadTarget } from '../../../../packages/dev/src/cli/sim/load-target.ts'
 import { project } from '../../../support/sim-project.ts'
+import { sweepSome } from '../sweep/sweep-some.ts'
 
 for (const [entry, scenarioFile] of [
   ['app.js', 'app.sim.js'],
@@ -22,13 +22,9 @@ for (const [entry, scenarioFile] of [
     assert.ok(typeof fix === 'string' && fix.includes(`create ${scenarioFile}`))
     await writeFile(files.url(scenarioFile), fix.slice(fix.indexOf('\n\n')))
 
-    const { system, scenario } = await loadTarget(path)
-    const { violations } = await simulate(system, { ...scenario, seeds: 1 })
+    const { findings, unchecked } = await sweepSome(await loadTarget(path), /./)
 
-    // The program starts, but it has no OpenAPI document from which to generate requests.
-    assert.deepEqual(
-      violations.map(({ check }) => check),
-      ['the workload writes data'],
-    )
+    // The program responds, but the starter's flow only reads.
+    assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
   })
 }

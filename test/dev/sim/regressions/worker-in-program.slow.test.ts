@@ -72,24 +72,37 @@ async function createShop(t: TestContext, currentWork = work('v2')) {
   }
 }
 
-/** Runs one seed. Returns the final rows too, and the operation and the line of each of the user's statements. */
-async function run(
-  options: RunOptions,
-  workload: (w: WorkloadContext, controls: RunControls) => Promise<unknown>,
-) {
-  const senders = new Set<string>()
+/** Runs one seed, and returns the final rows too. */
+async function simulateShop(options: RunOptions) {
   let notes: unknown[] = []
-  let controls: RunControls | undefined
   const [result] = await simulateEach(system('shop', { services: [] }), {
     postgres: openPgliteMemory,
     seeds: [1],
     faults: [],
     startsOnPrevious: false,
+    finally: {
+      async read({ sql }) {
+        notes = (await sql('app')`select text from notes order by text`).map(({ text }) => text)
+      },
+    },
+    ...options,
+  })
+  assert.ok(result !== undefined)
+  return { ...result, notes }
+}
+
+/** Runs a workload that controls its run. Also returns the operation and the line of each of the user's statements. */
+async function run(
+  options: RunOptions,
+  workload: (w: WorkloadContext, controls: RunControls) => Promise<unknown>,
+) {
+  const senders = new Set<string>()
+  let controls: RunControls | undefined
+  const result = await simulateShop({
     driver(given) {
       controls = given
       for (const server of given.cluster.servers.values())
         server.hooks = {
-          delayUs: () => 0,
           onError() {},
           onStatement({ context }, query) {
             const sender = findSender(query)
@@ -99,15 +112,9 @@ async function run(
       return undefined
     },
     workload: async (w) => controls && workload(w, controls),
-    finally: {
-      async read({ sql }) {
-        notes = (await sql('app')`select text from notes order by text`).map(({ text }) => text)
-      },
-    },
     ...options,
   })
-  assert.ok(result !== undefined)
-  return { ...result, notes, senders: [...senders] }
+  return { ...result, senders: [...senders] }
 }
 
 test('CommonJS web and worker processes share a database, and only committed starts are reported', async (t) => {
@@ -143,10 +150,14 @@ test('CommonJS web and worker processes share a database, and only committed sta
 test('a run with crashes is the same after another run', async (t) => {
   const programs = await createShop(t)
   const crash = (seed: number) =>
-    run({ programs, faults: ['crash', 'workflow-crash'], seeds: [seed] }, async (w, controls) => {
-      await w.request('web', { path: '/direct' })
-      controls.startFaults()
-      await w.sleep('5s')
+    simulateShop({
+      programs,
+      faults: ['crash', 'workflow-crash'],
+      seeds: [seed],
+      async workload(w) {
+        await w.request('web', { path: '/direct' })
+        await w.sleep('5s')
+      },
     })
 
   const [first, other, again] = [await crash(1), await crash(2), await crash(1)]

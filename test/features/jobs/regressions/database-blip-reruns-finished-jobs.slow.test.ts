@@ -72,7 +72,6 @@ test('jobs whose COMMIT responses are lost run and write once', (t) =>
   assertEachRunsOnce(async ({ cluster: { server } }) => {
     const [completing, committed] = [new Set<object>(), new Set<object>()]
     server.hooks = {
-      delayUs: () => 0,
       onError: () => {},
       onStatement(session, { text }) {
         if (text.includes(`status = 'completed'`) && completing.size < 10) completing.add(session)

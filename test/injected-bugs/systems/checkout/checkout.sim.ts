@@ -8,7 +8,6 @@ export const scenario: Scenario = {
     shop: {
       entry: new URL('shop.ts', import.meta.url),
       schema: new URL('shop.sql', import.meta.url),
-      openapi: new URL('openapi.yaml', import.meta.url),
     },
     provider: {
       entry: new URL('provider.ts', import.meta.url),

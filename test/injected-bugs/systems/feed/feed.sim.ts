@@ -10,7 +10,7 @@ const program = (name: string): Program => ({
 
 export const scenario: Scenario = {
   programs: {
-    feed: { ...program('feed'), openapi: new URL('openapi.yaml', import.meta.url) },
+    feed: program('feed'),
     reader: program('reader'),
   },
   // A failing run lasts this long, and the reader polls 20 times in each second of it.

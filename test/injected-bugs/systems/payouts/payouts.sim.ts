@@ -8,7 +8,6 @@ export const scenario: Scenario = {
     payouts: {
       entry: new URL('worker.ts', import.meta.url),
       schema: new URL('payouts.sql', import.meta.url),
-      openapi: new URL('openapi.yaml', import.meta.url),
     },
   },
   instances: { payouts: 2 },

@@ -8,7 +8,6 @@ export const scenario: Scenario = {
     shop: {
       entry: new URL('shop.ts', import.meta.url),
       schema: new URL('redeem.sql', import.meta.url),
-      openapi: new URL('openapi.yaml', import.meta.url),
     },
   },
   workload: async (w) =>

@@ -8,7 +8,6 @@ export const scenario: Scenario = {
     rota: {
       entry: new URL('rota.ts', import.meta.url),
       schema: new URL('rota.sql', import.meta.url),
-      openapi: new URL('openapi.yaml', import.meta.url),
     },
   },
   workload: async (w) =>

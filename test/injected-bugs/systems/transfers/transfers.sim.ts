@@ -10,7 +10,6 @@ export const scenario: Scenario = {
     bank: {
       entry: new URL('bank.ts', import.meta.url),
       schema: new URL('transfers.sql', import.meta.url),
-      openapi: new URL('openapi.yaml', import.meta.url),
     },
   },
   faults: [],

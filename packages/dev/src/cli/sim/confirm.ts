@@ -32,32 +32,25 @@ export interface Confirmation {
 
 /** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
 export function unshrunkToken(
-  { seed, plan, faults, database, stage, sequence }: Violation,
+  { seed, plan, faults, database }: Violation,
   scenario: ScenarioPath,
 ): string {
-  const plain = sequence === undefined ? String(seed) : `${seed}.q${sequence}`
-  if (plan === undefined && (faults.length > 0 || stage !== undefined))
+  if (plan === undefined && faults.length > 0)
     // A plain seed runs on the scenario's engine, which `--database` may have replaced.
     return (database ?? scenario.database) === 'pglite'
-      ? `${plain}.pglite`
-      : appendDatabase(plain, database)
-  const generated = stage && sequence && { stage, sequence }
-  const whole = {
-    faults: plan ?? [],
-    halvings: {},
-    clients: undefined,
-    operations: undefined,
-    ...generated,
-  }
+      ? `${seed}.pglite`
+      : appendDatabase(String(seed), database)
+  const whole = { faults: plan ?? [], halvings: {}, clients: undefined, operations: undefined }
   return appendDatabase(formatReproToken(seed, whole, plan ? 'planned' : 'drawn'), database)
 }
 
-/** Runs what `holdfast replay TOKEN` runs in a worker that has run nothing else, and ends the worker. */
+/** Runs what `holdfast replay TOKEN` runs in a new process. */
 export async function reproduce(
-  worker: Worker,
+  scenario: ScenarioPath,
   violation: Violation,
   token: string,
 ): Promise<{ readonly isReproduced: boolean; readonly sharedPackages: readonly string[] }> {
+  const worker = new Worker(scenario)
   const done = await worker.run(token, new AbortController().signal)
   worker.end()
   const isReproduced =
@@ -79,11 +72,7 @@ export async function confirm(
     // because the fewest seeds ran before it, so it is the least likely to come from leaked state.
     for (const violation of new Set([selectSimplestViolation(group), group[0]])) {
       if (violation === undefined) continue
-      const rerun = await reproduce(
-        new Worker(scenario),
-        violation,
-        unshrunkToken(violation, scenario),
-      )
+      const rerun = await reproduce(scenario, violation, unshrunkToken(violation, scenario))
       for (const name of rerun.sharedPackages) packages.add(name)
       if (rerun.isReproduced) {
         confirmed.push(violation)

@@ -7,18 +7,15 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openPgliteMemory } from '../../pglite/index.ts'
-import { nodeClock, print, type System } from 'holdfast/internal'
+import { type System } from 'holdfast/internal'
 import {
-  listEvidence,
   renderReport,
   appendCodeHash,
   selectDiagramSteps,
   type Scenario,
-  type ShrinkControl,
   type ShrinkResult,
   shrinkSimplest,
   selectSimplestViolation,
-  type SimulateOptionsWithEngine,
   STARTS_WITHOUT_FAULTS,
   summarizeFailure,
   type Violation,
@@ -27,7 +24,6 @@ import { hashSources } from './source-hash.ts'
 import { confirm, type Confirmation, reproduce, unshrunkToken } from './confirm.ts'
 import type { ScenarioPath } from './load-target.ts'
 import type { Progress } from './progress.ts'
-import { Worker } from './workers.ts'
 import { RESULTS_FOLDER, trySave, saveRegressionSeed } from './regressions.ts'
 
 /** A violation after shrinking, with its explanation. */
@@ -38,18 +34,10 @@ export interface FailureReport {
   /** True if every remaining fault was shown to be necessary. Otherwise fewer may be enough. */
   readonly isMinimal: boolean
   readonly summary: readonly string[]
-  /** The requests of a generated workload, and what a comparison has found. */
+  /** What a comparison has found. */
   readonly evidence: readonly string[]
   /** The path of the HTML report, or `undefined` if it was not written. */
   readonly file: string | undefined
-}
-
-/** Returns the options that simulate a scenario with these seeds. */
-export function toSimulateOptions(
-  scenario: Scenario,
-  seeds: readonly number[],
-): SimulateOptionsWithEngine {
-  return { ...scenario, seeds, postgres: openPgliteMemory }
 }
 
 /** The system and scenario that were simulated. */
@@ -65,19 +53,10 @@ export interface SimTarget extends ScenarioPath {
 /** Returns the command that replays a repro token. */
 export function formatReplayCommand(
   token: string,
-  {
-    path,
-    version,
-    generate,
-    fromTrace,
-  }: Pick<SimTarget, 'path' | 'version' | 'generate' | 'fromTrace'>,
+  { path, version }: Pick<SimTarget, 'path' | 'version'>,
 ): string {
-  const flags = [
-    version && `--previous-version ${version}`,
-    generate && '--generate',
-    fromTrace && `--from-trace ${fromTrace}`,
-  ]
-  return ['holdfast replay', token, path, ...flags].filter(Boolean).join(' ')
+  const command = `holdfast replay ${token} ${path}`
+  return version === undefined ? command : `${command} --previous-version ${version}`
 }
 
 /** How to follow and stop the work on a failure. */
@@ -90,9 +69,6 @@ export interface ReportControl {
   /** Called once, as soon as it is known which violations reproduce. */
   readonly onConfirmed: (confirmation: Confirmation) => void
 }
-
-/** After this time, the shrinking of a generated workload starts no further trial. */
-const SHRINK_MS_MAX = 20_000
 
 const NOT_SHRUNK = {
   stopped: ['The run was not shrunk, because the command was interrupted.'],
@@ -117,23 +93,9 @@ export async function buildFailureReport(
     onConfirmed({ violations, leak: undefined })
     return reportUnshrunk(target, mistake, ['Correct the setup in the scenario, and run again.'])
   }
-  // The only disturbance of a sweep is its explanation.
-  if (selectSimplestViolation(violations)?.sweep !== undefined) {
-    const confirmation = await confirm(target, violations)
-    onConfirmed(confirmation)
-    const chosen = selectSimplestViolation(confirmation.violations)
-    return chosen && reportUnshrunk(target, chosen, [])
-  }
   const stop = new AbortController()
   const stopped = AbortSignal.any([signal, stop.signal])
-  const first = Promise.withResolvers<ShrinkResult | undefined>()
-  const untilMs = nodeClock.monotonicMs() + SHRINK_MS_MAX
-  const shrinking = shrinkUntil(stopped, target, selectSimplestViolation(violations), {
-    progress,
-    onSmaller: first.resolve,
-    isOutOfTime: () => nodeClock.monotonicMs() > untilMs,
-  }).finally(() => first.resolve(undefined))
-  const worker = new Worker(target)
+  const shrinking = shrinkUntil(stopped, target, selectSimplestViolation(violations), progress)
   try {
     shrinking.catch(() => {})
     const confirmation = await confirm(target, violations)
@@ -143,41 +105,27 @@ export async function buildFailureReport(
     // The shrinker runs many seeds in this process, so leaking state would mislead it.
     if (confirmation.leak !== undefined)
       return await reportUnshrunk(target, chosen, NOT_SHRUNK.leak)
-    printFirstAnswer(await first.promise, progress)
-    const ready = worker.run(undefined, stopped)
-    ready.catch(() => {})
     const shrunk = await shrinking
     if (signal.aborted) return await reportUnshrunk(target, chosen, NOT_SHRUNK.stopped)
     progress.status = 'confirming the shrunk run'
     const isConfirmed =
       shrunk !== undefined &&
       (shrunk.token === unshrunkToken(chosen, target) ||
-        (await ready.then(async () => reproduce(worker, shrunk.violation, shrunk.token)))
-          .isReproduced)
+        (await reproduce(target, shrunk.violation, shrunk.token)).isReproduced)
     return await (isConfirmed
       ? reportShrunk(target, shrunk)
       : reportUnshrunk(target, chosen, NOT_SHRUNK.leak))
   } finally {
     stop.abort()
-    worker.end()
     await Promise.allSettled([shrinking])
   }
-}
-
-/** It uses standard error, like other progress, so that it also appears with `--json`. */
-function printFirstAnswer(found: ShrinkResult | undefined, progress: Progress): void {
-  if (found === undefined || found.clients?.length === 0) return
-  progress.clear()
-  const [what, , cause] = summarizeFailure(found)
-  const lines = [what, cause, ...(found.result.violations[0]?.evidence ?? [])]
-  print(['Confirmed. A smaller example follows.', ...lines].join('\n  '), process.stderr)
 }
 
 async function shrinkUntil(
   signal: AbortSignal,
   { system, scenario }: SimTarget,
   violation: Violation | undefined,
-  { progress, ...control }: ShrinkControl & { readonly progress: Progress },
+  progress: Progress,
 ): Promise<ShrinkResult | undefined> {
   if (violation === undefined) return undefined
   const { seed, plan } = violation
@@ -187,9 +135,10 @@ async function shrinkUntil(
     signal.throwIfAborted()
   }
   const options = {
-    ...toSimulateOptions(scenario, [seed]),
+    ...scenario,
+    seeds: [seed],
+    postgres: openPgliteMemory,
     ...(plan && { plan }),
-    ...control,
     onRun,
     signal,
   }
@@ -219,7 +168,7 @@ async function reportShrunk(target: SimTarget, shrunk: ShrinkResult): Promise<Fa
     faults,
     isMinimal,
     summary,
-    evidence: listEvidence(shrunk.result),
+    evidence: shrunk.result.violations[0]?.evidence ?? [],
     file: isSaved ? file : undefined,
   }
 }

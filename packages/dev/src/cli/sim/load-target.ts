@@ -23,19 +23,12 @@ import {
 import { programScenarioTemplate, toProgramName } from './scenario-template.ts'
 import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
 
-/** The recordings in a project's folder have names that end with this. */
-export const RECORDING_SUFFIX = '.recording.json'
-
 /** The paths from which a worker loads the scenario. */
 export interface ScenarioPath {
   readonly path: string
   readonly previousPath?: string | undefined
   /** The value of `--database`. */
   readonly database?: Scenario['database'] | undefined
-  /** The value of `--generate`. */
-  readonly generate?: boolean | undefined
-  /** The value of `--from-trace`. */
-  readonly fromTrace?: string | undefined
 }
 
 /** A system and the scenario to run against it. */
@@ -67,14 +60,14 @@ export async function loadTarget(
 
 async function loadReleases(
   path: string,
-  { previousPath, database, ...flags }: Omit<ScenarioPath, 'path'>,
+  { previousPath, database }: Omit<ScenarioPath, 'path'>,
 ): Promise<LoadedTarget> {
   const loaded = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
     loadFromPath(path),
   )
   const target = {
     ...loaded,
-    scenario: { ...(await selectWorkload(loaded, flags)), ...(database && { database }) },
+    scenario: { ...loaded.scenario, ...(database && { database }) },
   }
   if (previousPath === undefined) return target
   const scenario = withPreviousEntries(target, previousPath)
@@ -107,34 +100,6 @@ function withPreviousEntries(
     detail: 'the previous version has the entry of none of the programs',
     fix: 'Set `entry` to a committed source file. Or build the previous release, and set `previousEntry`.',
   })
-}
-
-/** A scenario's invariants are left out together with its workload, because they may depend on it. */
-async function selectWorkload(
-  { scenario, folder }: LoadedTarget,
-  { generate, fromTrace }: Pick<ScenarioPath, 'generate' | 'fromTrace'>,
-): Promise<Scenario> {
-  const {
-    workload,
-    always: _always,
-    finally: _finally,
-    eventually: _eventually,
-    sometimes: _sometimes,
-    ...settings
-  } = scenario
-  if (workload !== undefined && generate !== true && fromTrace === undefined) return scenario
-  const recordings = (await readdir(folder))
-    .filter((name) => name.endsWith(RECORDING_SUFFIX))
-    .toSorted()
-    .map((name) => pathToFileURL(join(folder, name)))
-  return {
-    ...(workload === undefined ? scenario : settings),
-    generate: {
-      recordings,
-      ...scenario.generate,
-      ...(fromTrace !== undefined && { trace: pathToFileURL(fromTrace) }),
-    },
-  }
 }
 
 async function loadFromPath(path: string): Promise<LoadedTarget> {

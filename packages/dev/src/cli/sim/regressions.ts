@@ -73,15 +73,6 @@ export async function loadRegressionSeeds({
   return [...new Set(seeds)].slice(-SEEDS_MAX)
 }
 
-/** Returns the tokens of its generated workloads that failed before. Their seeds alone would choose other requests. */
-export async function loadRegressionTokens(
-  folder: string,
-  scenario: string,
-): Promise<readonly string[]> {
-  const tokens = (await readLines(folder, scenario)).map(([, , token = '']) => token)
-  return [...new Set(tokens.filter((each) => each.includes('.q')))].slice(-SEEDS_MAX)
-}
-
 async function readLines(
   folder: string,
   scenario: string,
@@ -113,6 +104,5 @@ export async function saveRegressionSeed(found: {
   const file = join(RESULTS_FOLDER, 'seeds.txt')
   const known = await readFile(file, 'utf8').catch(() => '')
   const line = `${scenario}, ${seed}, ${token}, ${check}\n`
-  const identity = token.includes('.q') ? token.replace(/\.v\w{8}$/, '') : `${scenario}, ${seed}, `
-  if (!known.includes(identity)) await appendFile(file, line)
+  if (!known.includes(`${scenario}, ${seed}, `)) await appendFile(file, line)
 }

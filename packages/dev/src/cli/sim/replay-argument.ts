@@ -11,16 +11,13 @@ export function parseReplayArgument(seedOrToken: string): {
   readonly plan?: readonly string[]
   readonly onlyClients?: readonly number[]
   readonly operationsMax?: number
-  readonly sequence?: string
   readonly database?: 'pglite' | 'postgres'
 } {
   const repro = parseReproToken(seedOrToken)
   if (repro === undefined) {
-    const [, digits = seedOrToken, sequence, engine] =
-      /^(\d+)(?:\.q([\w-]+))?(?:\.(pg|pglite))?$/.exec(seedOrToken) ?? []
+    const [, digits = seedOrToken, engine] = /^(\d+)(?:\.(pg|pglite))?$/.exec(seedOrToken) ?? []
     return {
       seeds: [parseInteger('SEED', digits, 2 ** 32)],
-      ...(sequence && { sequence }),
       ...(engine && { database: engine === 'pg' ? 'postgres' : 'pglite' }),
     }
   }
@@ -28,7 +25,6 @@ export function parseReplayArgument(seedOrToken: string): {
   return {
     seeds: [seed],
     onlyFaults,
-    ...repro.generated,
     database,
     ...(plan === undefined ? {} : { plan }),
     ...(onlyClients === undefined ? {} : { onlyClients }),

@@ -13,14 +13,14 @@ import { useCache } from './cache.ts'
 import { printEngineLimits } from './engine-limits.ts'
 import { hashSources } from './source-hash.ts'
 import { foldPolling } from './fold-polling.ts'
-import { loadTarget, type ScenarioPath } from './load-target.ts'
+import { loadTarget } from './load-target.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
 import { withVersion } from '../project/revision.ts'
 import { parseReplayArgument } from './replay-argument.ts'
 import { sweepForCommand } from './sweep.ts'
-import { printPassed } from './exercised.ts'
+import { printPassed } from './report.ts'
 
-interface ReplayOptions extends Pick<ScenarioPath, 'generate' | 'fromTrace'> {
+interface ReplayOptions {
   readonly json?: boolean
   /** The `git:REV` that was passed to `holdfast sim --previous-version` when the seed failed. */
   readonly previousVersion?: string
@@ -45,10 +45,10 @@ async function runReplay(
   options: ReplayOptions,
   previousPath?: string,
 ): Promise<void> {
-  const { system, scenario, folder } = await loadTarget(path, { ...options, previousPath })
+  const { system, scenario, folder } = await loadTarget(path, { previousPath })
   await useCache()
   if (isSweepToken(seedOrToken)) {
-    const target = { ...options, system, scenario, folder, path, version: options.previousVersion }
+    const target = { system, scenario, folder, path, version: options.previousVersion }
     const swept = await sweepForCommand(target, {
       replay: seedOrToken,
       workers: 1,
@@ -65,7 +65,6 @@ async function runReplay(
   if (options.json) return printJson(result)
   for (const line of foldPolling(result.trace ?? [])) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
-  for (const { sweep } of result.violations) if (sweep) print(`  ${sweep.disturbance}.`)
   for (const line of result.violations[0]?.evidence ?? []) print(`  ${line}`)
   printEngineLimits(result)
   if (result.violations.length > 0) print(paint('red', 'violation found'))

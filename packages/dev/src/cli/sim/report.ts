@@ -3,7 +3,6 @@
  */
 import { plural, paint, print } from 'holdfast/internal'
 import {
-  formatFinding,
   selectSimplestViolation,
   type SimulationResult,
   type FaultCoverage,
@@ -13,7 +12,6 @@ import { unshrunkToken } from './confirm.ts'
 import { formatReplayCommand, type FailureReport, type SimTarget } from './failure-report.ts'
 import { listSeeds, printEngineLimits } from './engine-limits.ts'
 import { formatJobCoverage, formatWorkflowCoverage } from './case-coverage.ts'
-import { formatExercised, listUnchecked, printPassed } from './exercised.ts'
 
 /** The maximum number of targets listed as not covered. */
 const UNCOVERED_MAX = 6
@@ -28,24 +26,21 @@ export function printSummary(
     extraSeeds = [],
     directedRuns = 0,
     database,
-    usesPostgres,
     keepGoing,
     coverage,
   }: {
     readonly extraSeeds?: readonly number[] | undefined
     readonly directedRuns?: number | undefined
     readonly database?: SimTarget['database']
-    readonly usesPostgres?: boolean
     readonly keepGoing: boolean
     readonly coverage: boolean
   },
 ): void {
-  const { seeds, simulatedMs, wallMs, events, traceHash, violations, injectionPoints } = result
-  const pglite = usesPostgres ? 'PGlite with races on PostgreSQL' : 'PGlite'
+  const { seeds, simulatedMs, wallMs, events, traceHash, violations } = result
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
   const simulated = `${(simulatedMs / 1_000).toFixed(0)} s simulated in ${(wallMs / 1_000).toFixed(1)} s`
   print(
-    `${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps on ${database === 'postgres' ? 'PostgreSQL' : pglite}, trace hash ${traceHash}`,
+    `${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps on ${database === 'postgres' ? 'PostgreSQL' : 'PGlite'}, trace hash ${traceHash}`,
   )
   if (extraSeeds.length > 0)
     print(
@@ -55,14 +50,11 @@ export function printSummary(
     print(
       `${paint('dim', 'also ran')}  ${plural(directedRuns, 'run')} with one fault where the seeds had few or none`,
     )
-  for (const line of formatExercised(result, { isComplete: coverage || keepGoing })) print(line)
-  if (injectionPoints !== undefined)
-    print(
-      `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
-    )
+  // A search that has stopped at a failure says little about what is reachable.
+  if (coverage || keepGoing || violations.every(({ kind }) => kind === 'no-result'))
+    printExercised(result)
   if (coverage) printCoverage(result)
   else if (violations.length === 0) printCoverageGaps(result)
-  // A search that has stopped at a failure says little about what is reachable.
   if (coverage || violations.length === 0) printUnreached(result)
   printEngineLimits(result)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
@@ -75,7 +67,7 @@ export function printSummary(
  */
 export function printUnshrunkReplay(target: SimTarget, violations: readonly Violation[]): void {
   const violation = selectSimplestViolation(violations)
-  if (violation === undefined || violation.sequence !== undefined) return
+  if (violation === undefined) return
   const command = formatReplayCommand(unshrunkToken(violation, target), target)
   print(
     `Shrinking seed ${violation.seed}, which can take minutes. To see the whole run now: ${command}`,
@@ -83,28 +75,13 @@ export function printUnshrunkReplay(target: SimTarget, violations: readonly Viol
   )
 }
 
-/** Prints a finding of a generated workload on standard error, because confirming it takes several runs. */
-export function printUnconfirmed(violations: readonly Violation[]): void {
-  const found = selectSimplestViolation(violations)
-  if (found?.stage === undefined) return
-  print(
-    `Confirming that “${found.check}” fails in seed ${found.seed}: ${found.detail}`,
-    process.stderr,
-  )
-}
-
 /** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
-  { seeds, violations, unconfirmed, writes, exercised = {} }: SimulationResult,
+  { seeds, violations, unconfirmed, writes }: SimulationResult,
   target: SimTarget & { readonly keepGoing: boolean },
   report: FailureReport | undefined,
 ): void {
-  if (report?.violation.sweep !== undefined) printFinding(report.violation, target)
-  else if (report !== undefined) printFailureReport(report, target)
-  for (const [check, all] of Map.groupBy(violations, (each) => each.check)) {
-    const other = check === report?.violation.check ? undefined : selectSimplestViolation(all)
-    if (other?.evidence !== undefined) printFinding(other, target)
-  }
+  if (report !== undefined) printFailureReport(report, target)
   const failed = new Set(violations.map(({ seed }) => seed)).size
   const hint = target.keepGoing
     ? ''
@@ -119,19 +96,28 @@ export function printVerdict(
     )
   else if (process.exitCode === 130 && writes > 0)
     print(paint('yellow', `interrupted: no violation in ${plural(seeds, 'seed')}`))
-  else printPassed({ writes, exercised }, listUnchecked({ exercised }, target.scenario))
+  else printPassed({ writes })
 }
 
-function printFinding(violation: Violation, target: SimTarget): void {
-  const {
-    seed,
-    check,
-    detail,
-    evidence = [],
-    sweep = { flow: check, disturbance: `Found in seed ${seed}` },
-  } = violation
-  const finding = { ...sweep, detail, evidence, token: unshrunkToken(violation, target) }
-  print(`\n${formatFinding(finding, (token) => formatReplayCommand(token, target)).join('\n')}\n`)
+/** Prints the result of a simulation in which no check failed. Checks of data prove nothing if there is none. */
+export function printPassed({ writes }: Pick<SimulationResult, 'writes'>): void {
+  if (writes === 0) print(paint('yellow', 'no check failed, but the workload wrote nothing'))
+  else print(paint('green', 'no violation'))
+}
+
+/** Says how much the workload has done, so that a pass can be judged. */
+function printExercised({ outcomes, workflows, writes }: SimulationResult): void {
+  const operations = Object.values(outcomes)
+  const succeeded = operations.filter((counts) =>
+    Object.keys(counts).some((outcome) => /^(?:ok|[23]\d\d)$/.test(outcome)),
+  )
+  const started = workflows.filter(({ steps }) => steps.length > 0)
+  const parts = [
+    `${succeeded.length} of ${operations.length} operations succeeded`,
+    ...(workflows.length === 0 ? [] : [`${started.length} of ${workflows.length} workflows ran`]),
+    `${writes} writes`,
+  ]
+  print(`${paint('dim', 'exercised')}  ${parts.join(', ')}`)
 }
 
 /** Formats a failed check with the seeds in which it failed and the detail of the first failure. */
@@ -155,9 +141,9 @@ function printFailureReport(
   print(file === undefined ? '' : `  diagram  ${file}\n`)
 }
 
-function printCoverageGaps({ coverage, faultsFired, exercised }: SimulationResult): void {
+function printCoverageGaps({ coverage, faultsFired }: SimulationResult): void {
   const faults = Object.values(faultsFired).reduce((sum, count) => sum + count, 0)
-  if (faults === 0) return print(paint('dim', `no ${exercised ? 'random ' : ''}fault was injected`))
+  if (faults === 0) return print(paint('dim', 'no fault was injected'))
   const gaps = plural(coverage.flatMap(formatUncovered).length, 'target')
   print(
     paint(

@@ -13,8 +13,6 @@ export interface ProgramFacts extends Partial<Command> {
   /** The HTTP hosts that the program may call. */
   readonly outboundHosts?: readonly string[]
   readonly schema?: string | undefined
-  /** A path of the server if it starts with a slash. */
-  readonly openapi?: string | undefined
   readonly fakes?: readonly { readonly name: string; readonly file: string }[]
   readonly setup?: readonly Command[]
   readonly seeds?: readonly Command[]
@@ -38,8 +36,10 @@ export function toProgramName(text: string): string {
 export function systemScenarioTemplate({ services }: System, file: string): string {
   return [
     ...declareScenario(file),
-    '  // Requests are generated from the contracts. Add only what the simulator cannot know.',
-    "  // generate: { fields: { coupon: (random) => random.pick(['TEN', 'FREE']) } },",
+    ...declareFlow('the services start', [
+      "// await app.client(orders).place({ id: 'order-1' }) // Import the contract first.",
+      "await app.advance('1m') // Timers and schedules run.",
+    ]),
     ...suggestInvariant(services[0]?.name ?? 'orders'),
   ].join('\n')
 }
@@ -64,8 +64,10 @@ export function programScenarioTemplate(file: string, facts: ProgramFacts): stri
       : ['  // Routes in the sources, without the prefixes of their routers:']),
     ...routes.map((route) => `  //   ${route}`),
     ...suggestHosts(facts),
-    '  // Requests are generated from `openapi`, and from the files of `holdfast sim record`. To write your own:',
-    `  // workload: (w) => w.request('${name}', { method: 'POST', path: '/orders', body: { id: 1 } }),`,
+    ...declareFlow('the server responds', [
+      "await app.fetch('/')",
+      "// await app.fetch('/orders', { method: 'POST', json: { id: 'order-1' } })",
+    ]),
     ...suggestInvariant(name),
   ].join('\n')
 }
@@ -87,7 +89,6 @@ function describeProgram(facts: ProgramFacts): readonly string[] {
     ...seeds.map((each, index) => `${index === 0 ? '' : '// '}${formatScript(each)}`),
   ]
   const mocks = (facts.fakes ?? []).map(({ name, file }) => `${name}: ${toUrl(file)},`)
-  const { openapi = 'openapi.yaml' } = facts
   const variables = Object.entries(env).map(([key, value]) => `${key}: ${quote(value)},`)
   return [
     `entry: ${toUrl(entry)},`,
@@ -96,7 +97,6 @@ function describeProgram(facts: ProgramFacts): readonly string[] {
     ...(setup.length > 0
       ? []
       : [`${schema === undefined ? '// ' : ''}schema: ${toUrl(schema ?? 'schema.sql')},`]),
-    `${facts.openapi === undefined ? '// ' : ''}openapi: ${openapi.startsWith('/') ? quote(openapi) : toUrl(openapi)},`,
     ...list('setup: [', scripts, '],'),
     ...(envFile === undefined ? [] : [`envFile: ${toUrl(envFile)},`]),
     ...list('env: {', variables, '},'),
@@ -116,6 +116,17 @@ function declareScenario(file: string): readonly string[] {
         'export const scenario: Scenario = {',
       ]
     : ["/** @type {import('holdfast-dev/sim').Scenario} */", 'export const scenario = {']
+}
+
+function declareFlow(name: string, body: readonly string[]): readonly string[] {
+  return [
+    '  // A flow sends a few requests, as a client would. The simulator repeats it with one failure at a time.',
+    '  flows: {',
+    `    async ${quote(name)}(app) {`,
+    ...body.map((line) => `      ${line}`),
+    '    },',
+    '  },',
+  ]
 }
 
 function suggestInvariant(database: string): readonly string[] {

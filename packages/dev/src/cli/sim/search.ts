@@ -26,7 +26,6 @@ import {
 import {
   appendDatabase,
   chooseNeglectedFaults,
-  encodeSequence,
   formatReproToken,
   mergeSummaries,
   type SimulationResult,
@@ -74,9 +73,6 @@ export interface SearchOutcome {
   readonly extraSeeds?: readonly number[]
   /** The number of runs with one directed fault, which are not counted either. */
   readonly directedRuns?: number
-  /** The engine that a generated workload has run on, and whether PostgreSQL has run its races. */
-  readonly database?: 'pglite' | 'postgres'
-  readonly usesPostgres?: boolean
 }
 
 /** Runs the given seeds. */
@@ -122,7 +118,7 @@ export async function searchSeeds(
 }
 
 /** Repeats the first seed with single faults at the places that the seeds have neglected. */
-export async function directFaults(
+async function directFaults(
   { scenario, keepGoing, progress }: Search,
   workers: Workers,
   {
@@ -135,17 +131,11 @@ export async function directFaults(
     readonly signal: AbortSignal
   },
 ): Promise<Omit<SearchOutcome, 'result'> & { readonly found: SimulationResult['violations'] }> {
-  // A generated workload directs its own faults, except at the start of a program.
-  const isCovered = scenario.workload === undefined && scenario.programs === undefined
-  if (isCovered || seeds.length < DIRECTED.seedsMin || scenario.faults?.length === 0)
+  if (seeds.length < DIRECTED.seedsMin || scenario.faults?.length === 0)
     return { found: [], failure: undefined }
-  const onlyStart = scenario.workload === undefined && {
-    stage: 'faults' as const,
-    sequence: encodeSequence({ steps: [], attacks: [] }),
-  }
   const toToken = (faults: readonly string[]): string =>
     appendDatabase(
-      formatReproToken(seeds[0] ?? 1, { ...NO_FAULTS, faults, ...onlyStart }, 'planned'),
+      formatReproToken(seeds[0] ?? 1, { ...NO_FAULTS, faults }, 'planned'),
       scenario.database,
     )
   const control = { signal, keepGoing, onResult: progress.countRuns('directing faults') }

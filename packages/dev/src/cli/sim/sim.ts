@@ -1,5 +1,5 @@
 /**
- * Implements `holdfast sim`, which simulates the system once per seed and reports the violations.
+ * Implements `holdfast sim`, which sweeps the flows, runs the workload once per seed, and reports the violations.
  *
  * The search stops at the first failing seed, which is shrunk, explained, rendered as a diagram and
  * saved.
@@ -14,11 +14,8 @@ import { formatFinding } from '../../map/index.ts'
 import { HoldfastError, errorToJson, print, printJson, reportFailure } from 'holdfast/internal'
 import {
   chooseEngine,
-  simulateExhaustively,
-  type ExhaustiveFaultKind,
   onFatalStall,
   type Scenario,
-  type SimulationResult,
   type SweepResult,
   withResultCheck,
 } from '../../sim/index.ts'
@@ -33,24 +30,21 @@ import {
   type SearchOutcome,
   searchSeeds,
 } from './search.ts'
-import { searchGenerated } from './search-generated.ts'
 import { sweepForCommand } from './sweep.ts'
 import { runInterruptibly } from './interruptible.ts'
 import { withVersion } from '../project/revision.ts'
 import { Progress } from './progress.ts'
-import { listUnchecked } from './exercised.ts'
 import { checkDeterminism } from './determinism-check.ts'
-import { printSummary, printUnconfirmed, printUnshrunkReplay, printVerdict } from './report.ts'
-import { buildFailureReport, toSimulateOptions } from './failure-report.ts'
+import { printSummary, printUnshrunkReplay, printVerdict } from './report.ts'
+import { buildFailureReport } from './failure-report.ts'
 import type { Confirmation } from './confirm.ts'
 import { parseInteger } from '../parse-integer.ts'
 
-interface SimOptions extends Pick<Search, 'generate' | 'fromTrace'> {
+interface SimOptions {
   readonly json?: boolean
   readonly seeds?: string
   readonly seed?: string
   readonly workers?: string
-  readonly mode: string
   readonly database?: string
   readonly keepGoing?: boolean
   readonly flow?: string
@@ -74,8 +68,7 @@ interface SimConfig extends Search {
 
 const WORKERS_MAX = 64
 
-/** Only a generated workload has the limit on time. */
-const DEFAULT = { seeds: '100', duration: '1m' }
+const SEEDS_DEFAULT = '100'
 
 /**
  * Runs the command. Exits with 1 if any seed had a violation or used an undeclared edge. Otherwise
@@ -101,14 +94,10 @@ async function readConfig(
 ): Promise<SimConfig> {
   const first =
     options.seed === undefined ? undefined : parseInteger('--seed', options.seed, 2 ** 32)
-  const count = parseInteger('--seeds', options.seeds ?? DEFAULT.seeds, 1_000_000)
+  const count = parseInteger('--seeds', options.seeds ?? SEEDS_DEFAULT, 1_000_000)
   const workers = options.workers ?? String(availableParallelism())
   const database = parseDatabase(options.database)
-  if (options.mode !== 'random' && (options.duration ?? options.checkDeterminism) !== undefined)
-    throw new HoldfastError('HF_USAGE', {
-      detail: `--mode ${options.mode} cannot be used with --duration or --check-determinism`,
-    })
-  const source = { ...given, database, generate: options.generate, fromTrace: options.fromTrace }
+  const source = { ...given, database }
   const target = await loadTarget(given.path, source)
   return {
     ...source,
@@ -125,44 +114,49 @@ async function readConfig(
 /** Sweeps the flows, if there are any, and then runs the seeds of the workload, if there is one. */
 async function runCommand(config: SimConfig, options: SimOptions): Promise<void> {
   const { scenario, asJson } = config
-  const { generate, fromTrace, mode, duration, strict, flow } = options
+  const { duration, strict, flow } = options
+  if (scenario.flows === undefined && scenario.workload === undefined)
+    throw nothingToRunError(config.path)
   await useCache()
-  const wantsSeeds =
-    (generate ?? fromTrace ?? options.checkDeterminism) !== undefined || mode !== 'random'
   const durationMs = duration === undefined ? undefined : parseDurationLimit(duration)
   const sweep =
-    scenario.flows === undefined || wantsSeeds
+    scenario.flows === undefined || options.checkDeterminism !== undefined
       ? undefined
       : await sweepForCommand(config, { ...config, strict, flow, durationMs })
   if (sweep !== undefined && (scenario.workload === undefined || process.exitCode !== undefined))
     return asJson ? printJson({ sweep }) : undefined
-  const choosesEngine =
-    scenario.workload === undefined && mode === 'random' && options.checkDeterminism === undefined
-  return runSeeds(choosesEngine ? config : withEngine(config), options, sweep)
+  const database = scenario.database ?? chooseEngine()
+  return runSeeds({ ...config, database, scenario: { ...scenario, database } }, options, sweep)
 }
 
-function withEngine(
-  config: SimConfig,
-  database = config.scenario.database ?? chooseEngine(),
-): SimConfig {
-  return { ...config, database, scenario: { ...config.scenario, database } }
+function nothingToRunError(path: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', {
+    detail: `there is nothing to simulate in '${path}', because it has no scenario with \`flows\` or a \`workload\``,
+    fix: [
+      'Add a flow to the scenario. If there is no *.sim.ts file yet, `holdfast sim init` creates one. For example:',
+      '',
+      '  flows: {',
+      "    async 'an order is placed'(app) {",
+      "      await app.fetch('/orders', { method: 'POST', json: { id: 'order-1' } })",
+      '    },',
+      '  },',
+    ].join('\n'),
+  })
 }
 
 async function runSeeds(
-  given: SimConfig,
+  config: SimConfig,
   options: SimOptions,
   sweep: SweepResult | undefined,
 ): Promise<void> {
-  const { first = 1, progress, asJson } = given
+  const { first = 1, progress, asJson } = config
   if (options.checkDeterminism !== undefined) {
     const runs = parseInteger('--check-determinism', options.checkDeterminism, 1_000_000)
-    return checkDeterminism({ ...given, seed: first, count: runs })
+    return checkDeterminism({ ...config, seed: first, count: runs })
   }
-  const outcome = await search(given, options)
-  const config = withEngine(given, outcome.database)
+  const outcome = await search(config, options)
   let { result, failure } = outcome
   progress.clear()
-  printUnconfirmed(result.violations)
   const onConfirmed = ({ violations, leak }: Confirmation): void => {
     result = withResultCheck({ ...result, violations }, config.scenario, first)
     failure ??= leak
@@ -204,8 +198,7 @@ async function runSeeds(
     for (const finding of undeclaredEdges) print(formatFinding(finding))
   }
   if (failure !== undefined) reportFailure(failure, false)
-  const isIncomplete = options.strict === true && listUnchecked(result, config.scenario).length > 0
-  if (isIncomplete || result.seeds === 0 || result.unconfirmed.length > 0) process.exitCode ??= 3
+  if (result.seeds === 0 || result.unconfirmed.length > 0) process.exitCode ??= 3
   if (result.violations.length + undeclaredEdges.length > 0) process.exitCode = 1
 }
 
@@ -216,47 +209,10 @@ function parseDatabase(text: string | undefined): Scenario['database'] {
   })
 }
 
-async function search(
-  config: SimConfig,
-  { duration, mode, seeds }: SimOptions,
-): Promise<SearchOutcome> {
-  if (mode !== 'random')
-    return { result: await runExhaustiveMode(config, mode), failure: undefined }
-  const first = config.first ?? (duration === undefined ? 1 : chooseFirstSeed())
-  const isDefault = (duration ?? seeds) === undefined
-  const limit = isDefault ? DEFAULT.duration : duration
-  const budget = {
-    first,
-    seeds: duration === undefined ? config.seeds.length : Infinity,
-    ms: limit === undefined ? Infinity : parseDurationLimit(limit),
-    finishesFirstPass: isDefault,
-  }
-  return runInterruptibly(async (stop) => {
-    if (config.scenario.workload === undefined) return searchGenerated(config, budget, stop.signal)
-    return duration === undefined
+async function search(config: SimConfig, { duration }: SimOptions): Promise<SearchOutcome> {
+  return runInterruptibly(async (stop) =>
+    duration === undefined
       ? searchSeeds(config, config.seeds, stop.signal)
-      : fuzz(config, { duration, first }, stop)
-  })
-}
-
-async function runExhaustiveMode(config: SimConfig, mode: string): Promise<SimulationResult> {
-  const { system, scenario, seeds } = config
-  const faultByMode: Readonly<Record<string, ExhaustiveFaultKind>> = {
-    'exhaustive-crash': 'crash',
-    'exhaustive-partition': 'one-way-partition',
-    'exhaustive-leader-pause': 'process-pause',
-  }
-  const kind = faultByMode[mode]
-  if (kind === undefined) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `--mode must be random, ${Object.keys(faultByMode).join(' or ')}, not '${mode}'`,
-    })
-  }
-  return simulateExhaustively(system, {
-    ...toSimulateOptions(scenario, seeds.slice(0, 1)),
-    kind,
-    runsMax: seeds.length,
-    stopsAtFailure: !config.keepGoing,
-    onRun: config.progress.countRuns('trying each injection point'),
-  })
+      : fuzz(config, { duration, first: config.first ?? chooseFirstSeed() }, stop),
+  )
 }

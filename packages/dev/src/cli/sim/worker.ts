@@ -8,7 +8,6 @@ import {
   createSweeper,
   type Sweeper,
   onFatalStall,
-  prepareSimulation,
   type SeedResult,
   sharedPackages,
   simulateEach,
@@ -21,9 +20,9 @@ import { parseReplayArgument } from './replay-argument.ts'
 /** A seed, or any other argument of `holdfast replay`. */
 export type RunName = number | string
 
-/** A request to a worker. Without a run, the worker only starts its databases. */
+/** A request to a worker. */
 export interface WorkerRequest extends ScenarioPath {
-  readonly run?: RunName | undefined
+  readonly run?: RunName
   /** A call of the worker's sweeper, in place of a run. */
   readonly sweep?: { readonly method: keyof Sweeper; readonly args: readonly unknown[] }
 }
@@ -61,7 +60,6 @@ export async function runInThisProcess(
 ): Promise<SeedResult | undefined> {
   const { system, scenario } = await loadTarget(request.path, request)
   const options = { ...scenario, postgres: openPgliteMemory, signal }
-  if (request.run === undefined) return prepareSimulation(system, options).then(() => undefined)
   const [result] = await simulateEach(system, {
     ...options,
     ...parseReplayArgument(String(request.run)),

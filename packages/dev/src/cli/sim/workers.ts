@@ -65,11 +65,6 @@ export class Workers implements Disposable {
         : this.#workers.map((each) => async (run, signal) => (await each.run(run, signal))?.result)
   }
 
-  /** Lets the workers start their databases. An error will recur in the first run, which reports it. */
-  async prepare(signal: AbortSignal): Promise<void> {
-    await Promise.allSettled(this.#workers.map(async (each) => each.run(undefined, signal)))
-  }
-
   async run(runs: readonly RunName[], control: SearchControl): Promise<FinishedRuns> {
     const finished: (readonly [number, SeedResult])[] = []
     const { signal } = control
@@ -112,15 +107,12 @@ export class Worker {
   /** The memory use after the first run, which includes the databases. */
   #baselineBytes: number | undefined
 
-  constructor({ path, previousPath, database, generate, fromTrace }: ScenarioPath) {
-    this.#scenario = { path, previousPath, database, generate, fromTrace }
+  constructor({ path, previousPath, database }: ScenarioPath) {
+    this.#scenario = { path, previousPath, database }
   }
 
-  /**
-   * Returns the worker's response, or `undefined` if the signal aborted first. Without a run, the
-   * worker only starts its databases.
-   */
-  async run(run: RunName | undefined, signal: AbortSignal): Promise<DoneResponse | undefined> {
+  /** Returns the worker's response, or `undefined` if the signal aborted first. */
+  async run(run: RunName, signal: AbortSignal): Promise<DoneResponse | undefined> {
     return this.#ask({ run }, signal)
   }
 

@@ -64,13 +64,6 @@ export interface Program extends LaunchOptions {
    * @defaultValue the program's name
    */
   readonly database?: string
-  /**
-   * Its OpenAPI 2.0, 3.0 or 3.1 document, as one local JSON or YAML file, or as the path at which it
-   * serves one in JSON, such as `'/docs-json'`. A scenario without a `workload` generates requests from it.
-   *
-   * @defaultValue none
-   */
-  readonly openapi?: URL | `/${string}`
 }
 
 const IS_WORKER_MODULE = Symbol('isWorkerModule')

@@ -107,10 +107,8 @@ export interface ServerObserver {
   onSnapshot(): () => void
 }
 
-/** Lets a generated workload follow and delay statements. */
+/** Lets the sweep follow and disturb statements. */
 export interface StatementHooks {
-  /** Returns the extra latency of a statement, in microseconds. */
-  delayUs?(session: Session, query: Query): number
   onStatement(session: Session, query: Query, hasWritten: boolean): void
   /** Receives the SQLSTATE of a failed statement. */
   onError?(code: string): void
@@ -499,9 +497,7 @@ export class DatabaseServer {
       maybePauseLeaderStatement(session.client, this.#faults, { statement, ordinal }) ||
       maybePauseSender(session.client, this.#faults, pause)
     const extraUs =
-      pausedUs +
-      (this.hooks?.delayUs?.(session, statement) ?? 0) +
-      chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ordinal })
+      pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, { ordinal })
     const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
     const responseUs = oneWayUs('back')
     session.enqueue(statement, arrivesAtUs + responseUs)

@@ -1,5 +1,5 @@
 /**
- * The interface between a run and a generated workload, which sees and controls more than a scenario's.
+ * The interface between a run and the sweep, which sees and controls more than a scenario's workload.
  */
 import type { System, TelemetryEvent } from 'holdfast/internal'
 import type { CheckedDatabase } from '../checks/invariants/invariants.ts'
@@ -14,7 +14,7 @@ import type { RoutedRequest } from '../network/exchange.ts'
 import type { Interception } from '../network/interception.ts'
 import type { DurableTimers } from './recovery/durable-timers.ts'
 
-/** The parts of a run that a generated workload uses. */
+/** The parts of a run that the sweep uses. */
 export interface RunControls {
   /** The system, including a service named `worker` with the declarations of the programs' workers. */
   readonly system: System
@@ -30,10 +30,6 @@ export interface RunControls {
   findUnfinishedWork(): UnfinishedWork | undefined
   /** Skips ahead if the system has only waited for a distant timer since the last calls. */
   skipIdleTime(): void
-  /** Counts the outcome of a request. */
-  record(operation: string, outcome: string): void
-  /** Starts the seed's random faults. */
-  startFaults(): void
   /**
    * Stops every service and program gracefully, and starts it on the current release. `cluster.describeUnavailable()`
    * is empty again when that is done. A release that refuses to start is a violation.

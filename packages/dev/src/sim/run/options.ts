@@ -20,9 +20,6 @@ import type { OpenPostgres } from '../database/postgres.ts'
 import type { ReplicaOptions } from '../features/replicas/read-replicas.ts'
 import type { Instances } from '../cluster/instances.ts'
 import type { Cost } from '../kernel/cpu-model.ts'
-import type { Stage } from '../checks/violation.ts'
-import type { GenerateOptions } from '../requests/options.ts'
-import type { Campaign } from './campaign.ts'
 import type { Driver } from './driver.ts'
 import type { Flow } from './sweep/flow.ts'
 import type { Vendors } from '../cluster/vendors.ts'
@@ -54,8 +51,6 @@ export interface SimulateOptions {
   readonly plan?: readonly string[]
   /** Runs only these clients of `concurrently`. Used for shrinking. */
   readonly onlyClients?: readonly number[]
-  /** Plays the generated requests of a violation's `sequence`, instead of exploring. */
-  readonly sequence?: string
   /**
    * The maximum length of the fault phase. It ends earlier if the workload finishes. Unless this
    * option is set, it also ends 10 seconds into a sleep of more than a minute.
@@ -206,15 +201,8 @@ export interface SimulateOptions {
    * @defaultValue 'enforce'
    */
   readonly access?: 'enforce' | 'audit'
-  /**
-   * Sends requests to the system. Fault injection starts when the workload does.
-   *
-   * @defaultValue requests that are generated from the contracts, OpenAPI documents and recordings,
-   *   and checked for races, repeated or lost effects, incomplete compensations and unauthorized access
-   */
+  /** Sends requests to the system in each seed. Fault injection starts when the workload does. @defaultValue none */
   readonly workload?: ((world: WorkloadContext) => Promise<unknown> | void) | undefined
-  /** Adjusts the generated requests. If there is a `workload`, it applies only to `holdfast sim --generate`. @defaultValue none */
-  readonly generate?: GenerateOptions
   /** Invariants that must hold for committed data at all times after the workload starts. */
   readonly always?: Checks
   /**
@@ -249,15 +237,7 @@ export interface SimulateOptions {
  */
 export type Scenario = Omit<
   SimulateOptions,
-  | 'seeds'
-  | 'onlyFaults'
-  | 'onlyClients'
-  | 'sequence'
-  | 'plan'
-  | 'onTelemetry'
-  | 'onSpan'
-  | 'onLog'
-  | 'keepTrace'
+  'seeds' | 'onlyFaults' | 'onlyClients' | 'plan' | 'onTelemetry' | 'onSpan' | 'onLog' | 'keepTrace'
 >
 
 /** The options of one run. */
@@ -268,10 +248,6 @@ export interface RunOptions extends SimulateOptions {
   readonly untilMs?: number
   /** Makes `concurrently` run one client after another, to find out whether a failure is a race. */
   readonly isSerial?: boolean
-  /** Runs only this stage of a generated workload. */
-  readonly onlyStage?: Stage
-  /** Chooses the requests and attacks of a generated workload. @defaultValue one that starts from nothing */
-  readonly campaign?: Campaign
   /** Ends the current run at its next event. The simulation then rejects with the reason. */
   readonly signal?: AbortSignal | undefined
   readonly driver?: Driver
@@ -284,7 +260,7 @@ export interface RunOptions extends SimulateOptions {
   readonly startsOnPrevious?: boolean
   /** The connection limit of every database. @defaultValue determined by the seed */
   readonly connectionsMax?: number
-  /** @defaultValue true if the scenario has a workload and no fault was injected */
+  /** @defaultValue true if no fault was injected */
   readonly rebuildsProjections?: boolean
 }
 

@@ -7,7 +7,7 @@
  */
 import type { Violation } from '../checks/violation.ts'
 import type { RunOptions } from './options.ts'
-import type { Exercised, SimulationResult } from './results.ts'
+import type { SimulationResult } from './results.ts'
 
 /**
  * The HTTP statuses that count as business errors. Other 4xx statuses suggest a malformed workload.
@@ -23,22 +23,14 @@ export function withResultCheck(
   options: Omit<RunOptions, 'workload'>,
   seed: number,
 ): SimulationResult {
-  const { onlyFaults, onlyClients, operationsMax, untilMs, plan, sequence, allow = {} } = options
+  const { onlyFaults, onlyClients, operationsMax, untilMs, plan, allow = {} } = options
   // Skip the check if a run stopped at a violation or was narrowed down, as in shrinking. An
   // operation may then lack a result only because its requests were never sent.
-  const isPartial =
-    (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan ?? sequence) !== undefined
+  const isPartial = (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan) !== undefined
   if (isPartial || result.seeds === 0 || result.violations.length + result.unconfirmed.length > 0)
     return result
   const violation = (check: string, detail: string): Violation => {
     return { seed, kind: 'no-result', check, detail, atMs: 0, faults: [] }
-  }
-  if (result.exercised !== undefined) {
-    const hasWorked = result.writes > 0 || result.workflows.some(({ steps }) => steps.length > 0)
-    const gap = findGap(result.exercised, hasWorked || allow.emptyWorkload === true)
-    return gap === undefined
-      ? result
-      : { ...result, violations: [violation(gap.check, gap.detail)] }
   }
   const operations = Object.entries(result.outcomes)
   if (operations.length === 0 && allow.emptyWorkload !== true) {
@@ -56,37 +48,6 @@ export function withResultCheck(
       return violation(`${name} produces a result`, detail)
     })
   return { ...result, violations }
-}
-
-/** Finds what a generated workload was meant to do, but did in no seed. */
-function findGap(
-  { trace = {}, recorded = {} }: Exercised,
-  hasWritten: boolean,
-): Pick<Violation, 'check' | 'detail'> | undefined {
-  if (isMostlyMissed(trace))
-    return {
-      check: 'the trace is reproduced',
-      detail:
-        'most of it was not. Create the data that its requests need in `generate.setup`, or run more seeds.',
-    }
-  if (isMostlyMissed(recorded))
-    return {
-      check: 'the recorded requests succeed',
-      detail:
-        'most of them did not. Correct their values, or record them again on a database with only the seed data.',
-    }
-  if (hasWritten) return undefined
-  return {
-    check: 'the workload writes data',
-    detail:
-      'no generated request changed any data. Add `generate.setup`, `generate.fields` or a recording, or give each program its `openapi` document.',
-  }
-}
-
-/** True if more than half of the counts are zero. */
-export function isMostlyMissed(counts: Readonly<Record<string, number>>): boolean {
-  const all = Object.values(counts)
-  return 2 * all.filter((count) => count === 0).length > all.length
 }
 
 function isResult(outcome: string): boolean {

@@ -9,42 +9,10 @@ import type { WorkflowCoverage } from '../features/workflows/coverage.ts'
 import type { FaultTargets, FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { TraceStep } from '../kernel/trace.ts'
 
-/** What a generated workload has exercised, as counts by name. A count of 0 means that it was missed. */
-export interface Exercised {
-  /** The successes of each operation. */
-  readonly operations?: Readonly<Record<string, number>>
-  /** The first request of each operation that got a server error without faults or concurrency. */
-  readonly errors?: Readonly<Record<string, string>>
-  /** For each operation that failed throughout an exploration, its usual response and what would help. */
-  readonly obstacles?: Readonly<Record<string, string>>
-  /** The application's SQL statements. */
-  readonly statements?: Readonly<Record<string, number>>
-  /** The cases that `races`, `effects`, `compensations` and `access` have judged. */
-  readonly checks?: Readonly<Record<string, number>>
-  /** The sweeps, intruders and random faults that can be aimed at the requests that have succeeded. */
-  readonly attacks?: Readonly<Record<string, number>>
-  /** The disturbances of the flows whose sweep has begun. */
-  readonly disturbances?: Readonly<Record<string, number>>
-  /** The disturbances that could not be judged, by the reason. */
-  readonly unjudged?: Readonly<Record<string, number>>
-  /** The disturbances whose runs cannot be trusted, by the reason. They count as not checked. */
-  readonly unreliable?: Readonly<Record<string, number>>
-  /** The calls to each vendor and replaced dependency. */
-  readonly vendors?: Readonly<Record<string, number>>
-  /** The requests, overlaps and failed calls of a trace. */
-  readonly trace?: Readonly<Record<string, number>>
-  /** The successes of each recorded request that is meant to succeed. */
-  readonly recorded?: Readonly<Record<string, number>>
-  /** The tables and columns that the checks left out, each with the reason. */
-  readonly uncompared?: Readonly<Record<string, number>>
-  /** What the simulator could not do. */
-  readonly notes?: Readonly<Record<string, number>>
-}
-
 /** The result of one seed. */
 export interface SeedResult extends Pick<
   SimulationResult,
-  'unconfirmed' | 'engineLimits' | 'writes' | 'exercised'
+  'unconfirmed' | 'engineLimits' | 'writes'
 > {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
@@ -76,16 +44,6 @@ export interface SeedResult extends Pick<
   readonly outcomes: Outcomes
   /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
-  /** The steps of a generated workload that has failed. */
-  readonly requests?: readonly { readonly id: number; readonly text: string }[]
-  /** The steps of a sequence that did not end as they had when they were explored. */
-  readonly missedSteps?: readonly number[]
-  /** For each flow of a sequence that has disturbances left, its index in the attacks and its next turn. */
-  readonly nextTurns?: readonly {
-    readonly index: number
-    readonly from: number
-    readonly tier: number
-  }[]
   /** What happened at each commit of a job. */
   readonly jobs: readonly JobCommitCoverage[]
   /** What happened to each workflow step. */
@@ -115,8 +73,6 @@ export interface SimulationResult {
   readonly outcomes: Outcomes
   /** The statements that changed the application's rows, and the requests to stubs, once the workload had started. */
   readonly writes: number
-  /** Present if the workload was generated. */
-  readonly exercised?: Exercised
   /** The number of faults of each kind injected into each target, including zeros. */
   readonly coverage: readonly FaultCoverage[]
   /** The cases that were observed at the commits of each declared job. */
@@ -130,8 +86,6 @@ export interface SimulationResult {
    * in the check.
    */
   readonly unreachedReasons: Readonly<Record<string, string>>
-  /** In exhaustive mode, the number of injection points that were tried and the total number. */
-  readonly injectionPoints?: { readonly tried: number; readonly all: number }
   /** The trace of the last seed, if `keepTrace` is set. */
   readonly trace?: readonly string[]
 }

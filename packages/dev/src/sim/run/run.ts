@@ -140,7 +140,6 @@ export class Run {
   #observer: RunObserver | undefined
   #endUs: number
   #writesAtStart = 0
-  #isRecovering = false
   #hasDeployed = false
   readonly #recovery: Recovery
   readonly #removedSubscriptions: readonly EventRoute[]
@@ -456,7 +455,7 @@ export class Run {
   #connectNetwork(incarnation: Incarnation): Network {
     const network = this.#network.connect(incarnation)
     if (incarnation.process.name !== CLIENT) return this.#failures.watch(incarnation, network)
-    // A generated workload names and judges its responses itself.
+    // The sweep names and judges its responses itself.
     return this.#options.driver === undefined ? this.#recorder.watch(network) : network
   }
 
@@ -548,7 +547,7 @@ export class Run {
     this.#writesAtStart = this.#writes
     if (!this.#isPastTimeLimit) for (const feature of this.#features) feature.begin?.()
     this.#faults.begin()
-    // A generated workload starts the faults after its setup.
+    // The sweep injects only its own disturbance.
     if (driver === undefined) this.#rollout.begin(this.#cluster.services)
     else this.#faults.heal()
     this.#observer = driver?.(this.#createControls())
@@ -617,16 +616,8 @@ export class Run {
       databases: this.#databases,
       stepEndings: this.#workflows.endings,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
-      record: (operation, outcome) => this.#recorder.record(operation, outcome),
       skipIdleTime: () => {
         if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow()
-      },
-      startFaults: () => {
-        // The setup has outlasted `faultDuration`, so nothing would stop the faults.
-        if (this.#isRecovering) return
-        this.#faults.begin()
-        this.#rollout.begin(this.#cluster.services)
-        this.#startNemesis()
       },
       deploy: () => {
         this.#hasDeployed = true
@@ -705,7 +696,6 @@ export class Run {
   }
 
   async #runRecoveryPhase(): Promise<void> {
-    this.#isRecovering = true
     this.#heal()
     for (let nth = 1; ; nth += 1) {
       await this.#recover()
@@ -728,11 +718,7 @@ export class Run {
   }
 
   async #checkProjections(): Promise<void> {
-    const {
-      allow,
-      driver,
-      rebuildsProjections = driver === undefined && this.#faults.fired.length === 0,
-    } = this.#options
+    const { allow, rebuildsProjections = this.#faults.fired.length === 0 } = this.#options
     if (!rebuildsProjections) return
     const isCurrent = (): boolean =>
       this.#findUnfinishedWork() !== undefined &&

@@ -35,7 +35,6 @@ import { hasReachedViolationLimit, summarize } from './summary.ts'
 import { validateAllow } from '../checks/verdict/allow.ts'
 import { withResultCheck } from './result-check.ts'
 import { validateScenario } from './validate-options.ts'
-import type { RunOnce } from './generated/experiment.ts'
 
 const SEEDS_DEFAULT = 100
 
@@ -76,14 +75,6 @@ export async function simulateEach(
   return runExclusively(async () =>
     runSeeds(system, options, parseSeeds(options.seeds ?? SEEDS_DEFAULT)),
   )
-}
-
-/** Starts and migrates the databases, so that a later simulation of this system starts at once. */
-export async function prepareSimulation(
-  system: System,
-  options: SimulateOptionsWithEngine,
-): Promise<void> {
-  await runExclusively(async () => runSeeds(system, options, []))
 }
 
 async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
@@ -140,15 +131,12 @@ async function runSeeds(
   let preparations = await withWatchdog('the migrations to be read', async () =>
     planDatabases(system, options),
   )
+  assertHasWorkload(options)
   const refusals = await prepareRefusals(system)
-  const runSeed = await prepareSeeds(system, options)
   const results: SeedResult[] = []
-  // A generated workload can use both engines within one seed.
-  const pools = new Map<OpenPostgres, InstancePool>()
-  const reset = async (database = options.database): Promise<readonly PreparedDatabase[]> => {
-    const open = database === 'postgres' ? openPrivateServer : options.postgres
-    const pool = pools.get(open) ?? takePool(open)
-    pools.set(open, pool)
+  const open = options.database === 'postgres' ? openPrivateServer : options.postgres
+  const pool = takePool(open)
+  const reset = async (): Promise<readonly PreparedDatabase[]> => {
     if (system.services.length > 0) await warmUp(pool, 'service')
     if (preparations.some(({ worker }) => worker !== undefined)) await warmUp(pool, 'worker')
     return withWatchdog(DATABASE_STARTUP, async () => resetDatabases(pool, preparations))
@@ -165,13 +153,9 @@ async function runSeeds(
       options.programs && (await planWorkers(system, { ...options, stubs }, preparations, reset))
     if (withWorkers !== undefined) validateNames(new Workers(system, withWorkers).system, options)
     preparations = withWorkers ?? preparations
-    if (seeds.length === 0) await reset()
     for (const seed of seeds) {
-      const result = await runSeed(seed, async (own, ownSeed = seed) => {
-        const run = new Run(ownSeed, system, await reset(own.database), { ...own, stubs, refusals })
-        return withWatchdog(`seed ${seed} to finish`, async () => run.finish())
-      })
-      results.push(result)
+      const run = new Run(seed, system, await reset(), { ...options, stubs, refusals })
+      results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
       options.onRun?.()
       if (hasReachedViolationLimit(results)) break
     }
@@ -180,7 +164,7 @@ async function runSeeds(
     isPoolReusable = !isHoldfastError(error, 'HF_SIM_STALLED')
     throw error
   } finally {
-    if (isPoolReusable) for (const [open, pool] of pools) returnPool(open, pool)
+    if (isPoolReusable) returnPool(open, pool)
     uninstallModules()
     unwatch()
     restoreGlobals()
@@ -188,16 +172,6 @@ async function runSeeds(
   }
   saveTranspiled()
   return results
-}
-
-/** Returns the function that runs a seed: once with the scenario's workload, or several times with a generated one. */
-async function prepareSeeds(
-  system: System,
-  options: RunOptions,
-): Promise<(seed: number, runOnce: RunOnce) => Promise<SeedResult>> {
-  if (options.workload !== undefined) return async (_, runOnce) => runOnce(options)
-  const { prepareGeneratedSeeds } = await import('./generated/generated-seed.ts')
-  return prepareGeneratedSeeds(system, options)
 }
 
 /** A sharded service needs an instance for each further shard, and one for their combined rows. */
@@ -243,6 +217,14 @@ async function warmUp(pool: InstancePool, kind: WarmupKind): Promise<void> {
 function validateNames(system: System, options: RunOptions): void {
   validateAllow(system, options)
   checkReplacements(system, options.replacements)
+}
+
+function assertHasWorkload({ workload }: RunOptions): void {
+  if (workload !== undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: 'a seed needs a workload, and the scenario has none',
+    fix: "Add one that sends requests, such as `workload: (w) => w.request('shop', { method: 'POST', path: '/orders', body: { id: 1 } })`. Flows run only in the sweep.",
+  })
 }
 
 function validateModules(modules: unknown): void {

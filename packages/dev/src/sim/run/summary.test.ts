@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { system } from '../../../../holdfast/src/model/index.ts'
 import type { SeedResult } from './results.ts'
 import { mergeSummaries, summarize } from './summary.ts'
-import { withResultCheck } from './result-check.ts'
 
 function createResult(seed: number): SeedResult {
   return {
@@ -37,22 +36,6 @@ function createResult(seed: number): SeedResult {
     clients: 0,
   }
 }
-
-test('a simulation fails if most of its trace or its recording worked in no seed', () => {
-  for (const category of ['trace', 'recorded']) {
-    const countViolations = (...successes: readonly number[]): number => {
-      const results = successes.map((pay, seed) => ({
-        ...createResult(seed),
-        writes: 1,
-        exercised: { [category]: { pay } },
-      }))
-      return withResultCheck(summarize(results, {}, 5), {}, 1).violations.length
-    }
-
-    assert.equal(countViolations(0, 0), 1)
-    assert.equal(countViolations(0, 1), 0)
-  }
-})
 
 test('merging two summaries equals summarizing all seeds, except for the hash', () => {
   const options = { sometimes: { 'it rains': () => true, 'it snows': () => true } }

@@ -4,7 +4,7 @@
  * Invariants:
  *   Y1. The summary depends only on the ordered results, not on how many processes produced them.
  */
-import { assert, fnv1aString } from 'holdfast/internal'
+import { fnv1aString } from 'holdfast/internal'
 import { mergeLimits } from '../database/engine-limit.ts'
 import { computeCoverage, kindOf, type FaultCoverage } from '../kernel/faults/coverage.ts'
 import type { SimulateOptions } from './options.ts'
@@ -65,7 +65,6 @@ export function summarize(
     faultsFired,
     outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
     writes: sum((result) => result.writes),
-    ...sumExercised(results),
     coverage: computeCoverage({
       fired: results.flatMap((result) => result.faultsFired),
       edges: distinct((result) => result.faultTargets.edges),
@@ -96,35 +95,6 @@ export function summarize(
   }
 }
 
-/** Combines the runs of one seed. The details are those of `failure`, or else of the first run that failed or the last. */
-export function combineRuns(
-  results: readonly SeedResult[],
-  failure: SeedResult | undefined = results.find(
-    ({ violations, unconfirmed }) => violations.length + unconfirmed.length > 0,
-  ),
-): SeedResult {
-  const main = failure ?? results.at(-1)
-  assert(main !== undefined, 'a seed has at least one run')
-  const sum = (select: (result: SeedResult) => number): number =>
-    results.reduce((total, each) => total + select(each), 0)
-  return {
-    ...main,
-    hash: combineHashes(results.map(({ hash }) => hash)),
-    simulatedMs: sum(({ simulatedMs }) => simulatedMs),
-    events: sum(({ events }) => events),
-    writes: sum(({ writes }) => writes),
-    faultsFired: failure?.faultsFired ?? [
-      ...new Set(results.flatMap(({ faultsFired }) => faultsFired)),
-    ],
-    engineLimits: mergeLimits(results.flatMap(({ engineLimits }) => engineLimits)),
-    reached: [...new Set(results.flatMap(({ reached }) => reached))],
-    outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
-    workflows: results.flatMap(({ workflows }) => workflows),
-    jobs: results.flatMap(({ jobs }) => jobs),
-    ...sumExercised(results),
-  }
-}
-
 /** Merges two summaries. The seeds of `first` ran before those of `second`. */
 export function mergeSummaries(
   first: SimulationResult,
@@ -144,24 +114,12 @@ export function mergeSummaries(
     faultsFired: sumCounts(first.faultsFired, second.faultsFired),
     outcomes: sumOutcomes([first.outcomes, second.outcomes]),
     writes: first.writes + second.writes,
-    ...sumExercised([first, second]),
     coverage: sumCoverage([...first.coverage, ...second.coverage]),
     jobs: sumJobCoverage([...first.jobs, ...second.jobs]),
     workflows: sumWorkflowCoverage([...first.workflows, ...second.workflows]),
     unreached,
     unreachedReasons: findLatestReasons(unreached, first.unreachedReasons, second.unreachedReasons),
   }
-}
-
-function sumExercised(
-  results: readonly Pick<SeedResult, 'exercised'>[],
-): Pick<SeedResult, 'exercised'> {
-  const all = results.flatMap(({ exercised }) => exercised ?? [])
-  const [errors, obstacles] = (['errors', 'obstacles'] as const).map((name) =>
-    Object.assign({}, ...all.map((each) => each[name]).toReversed()),
-  )
-  const counts = sumOutcomes(all.map(({ errors: _errors, obstacles: _obstacles, ...each }) => each))
-  return all.length === 0 ? {} : { exercised: { ...counts, errors, obstacles } }
 }
 
 /** Returns the most recent failure detail of each named check. */

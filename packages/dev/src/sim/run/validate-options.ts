@@ -16,7 +16,6 @@ const OPTIONS: Readonly<
       keyof SimulateOptionsWithEngine,
       | 'isSerial'
       | 'startsOnPrevious'
-      | 'campaign'
       | 'onRun'
       | 'driver'
       | 'signal'
@@ -29,7 +28,6 @@ const OPTIONS: Readonly<
   flows: true,
   vendors: true,
   workload: true,
-  generate: true,
   always: true,
   finally: true,
   eventually: true,
@@ -60,8 +58,6 @@ const OPTIONS: Readonly<
   onlyFaults: true,
   plan: true,
   onlyClients: true,
-  onlyStage: true,
-  sequence: true,
   operationsMax: true,
   untilMs: true,
   onTelemetry: true,
@@ -76,7 +72,6 @@ export function validateScenario(
   scenario: object & {
     readonly faults?: readonly string[]
     readonly database?: string
-    readonly generate?: object
     readonly skipIdleTime?: unknown
     readonly maxTimerWaits?: unknown
   },
@@ -84,13 +79,6 @@ export function validateScenario(
   assertKnown('simulation option', Object.keys(scenario), Object.keys(OPTIONS))
   assertKnown('database', [scenario.database ?? 'pglite'], ['pglite', 'postgres'])
   assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
-  assertKnown('option of generate', Object.keys(scenario.generate ?? {}), [
-    'skip',
-    'setup',
-    'fields',
-    'recordings',
-    'trace',
-  ])
   const { skipIdleTime = true, maxTimerWaits = 0 } = scenario
   if (typeof skipIdleTime !== 'boolean') throw invalid('skipIdleTime', 'a boolean', skipIdleTime)
   if (!Number.isInteger(maxTimerWaits) || Number(maxTimerWaits) < 0)

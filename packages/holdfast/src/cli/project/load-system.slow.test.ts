@@ -69,7 +69,7 @@ test("a worker's declarations are found in src, but a part of a service is not m
   await assert.rejects(loadSystem(folder), { code: 'HF_SYSTEM_NOT_FOUND', fix: /src\/system\.ts/ })
 })
 
-test('a system needs no scenario, and the templates of scenarios compile', async () => {
+test('a system loads without a scenario, and the templates of scenarios compile', async () => {
   const folder = createProject(
     'no-scenario',
     `${PREAMBLE}export const shop = system('shop', { services: [] })`,

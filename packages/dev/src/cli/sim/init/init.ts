@@ -17,7 +17,6 @@ import {
 import { type Fake, listFakes } from './fakes.ts'
 import { findEntry } from './find-entry.ts'
 import { findOutboundHosts, findVendorHosts } from './find-hosts.ts'
-import { findOpenApi } from './find-openapi.ts'
 import { findRoutes } from './find-routes.ts'
 import { findSchema, findSeeds } from './find-schema.ts'
 import { findVariables, MAIL_HOST } from './find-variables.ts'
@@ -81,7 +80,7 @@ export async function init(path: string): Promise<void> {
     if (!existsSync(own)) writeFileSync(own, fake.text)
   }
   for (const line of draft.findings) print(line)
-  print(`\nWrote ${target}. To look for bugs, run:`)
+  print(`\nWrote ${target}. Add your requests to its flow, and then run:`)
   print(`  npx --no-install holdfast sim ${target}`)
 }
 
@@ -107,11 +106,9 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
   const rebase = (arg: string): string =>
     command.cwd !== undefined && project.isFile(arg) ? relative(command.cwd, arg) : arg
   const scripts = setup.map(({ entry, args }) => ({ entry, args: args.map(rebase) }))
-  const openapi = findOpenApi(project)
   const fakes = listFakes(Object.keys(project.manifest.dependencies ?? {}))
   const seeds = findSeeds(project)
   const details = {
-    openapi,
     schema,
     setup: scripts,
     seeds,
@@ -129,7 +126,6 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
     `tables    ${summary}`,
     ...seeds.slice(0, 1).map(({ entry }) => `seed data ${entry}`),
     `env file  ${envFile ?? 'none'}`,
-    `requests  ${openapi ?? 'no OpenAPI document. Record some with `holdfast sim record NAME -- npm test`'}`,
     ...(unset.length === 0 ? [] : [`not set   ${unset.join(', ')}`]),
     ...fakes.map(
       (each) =>

@@ -60,8 +60,6 @@ export interface Allow {
   readonly calls?: readonly string[]
   /** Workflows and operations that may leave something behind when compensated or refused. @defaultValue none */
   readonly compensations?: readonly string[]
-  /** Operations through which users may read or change each other's data. @defaultValue none */
-  readonly shared?: readonly string[]
   /**
    * Tables and columns that no comparison looks at, as `database.table` or `database.table.column`.
    * The commands that a provider has accepted are the table `provider.requests`.
@@ -86,7 +84,6 @@ const KEYS: readonly string[] = [
   'effects',
   'calls',
   'compensations',
-  'shared',
   'data',
 ] satisfies (keyof Allow)[]
 

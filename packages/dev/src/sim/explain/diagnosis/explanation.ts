@@ -13,31 +13,15 @@ import { describeWorkflowFault } from '../../features/workflows/describe.ts'
 import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../../checks/violation.ts'
 import type { ShrinkResult } from '../shrink/shrink-result.ts'
-import type { SeedResult } from '../../run/results.ts'
 import { plural } from 'holdfast/internal'
 
 /** The maximum number of faults that are described individually. The rest are only counted. */
 const DESCRIBED_FAULTS_MAX = 3
-const LISTED_REQUESTS_MAX = 10
 
 /** Returns the three lines of the failure summary. */
 export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string, string] {
   const [violation] = shrunk.result.violations
   return [describeViolation(violation), describeReproduction(shrunk), diagnose(shrunk).text]
-}
-
-/** Returns the requests of a generated workload, and what a comparison has found. */
-export function listEvidence({ requests = [], violations }: SeedResult): readonly string[] {
-  const { stepIds, sweep, evidence = [] } = violations[0] ?? {}
-  if (sweep !== undefined) return evidence
-  const earlier = requests.filter(({ id }) => id < Math.min(...(stepIds ?? [])))
-  const heading = stepIds === undefined ? 'Requests:' : 'After these requests:'
-  const omitted = earlier.length > LISTED_REQUESTS_MAX ? ['  …'] : []
-  return [
-    ...(earlier.length === 0 ? [] : [heading, ...omitted]),
-    ...earlier.slice(-LISTED_REQUESTS_MAX).map(({ id, text }) => `  ${id}. ${text}`),
-    ...evidence,
-  ]
 }
 
 /** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
@@ -48,7 +32,7 @@ export function selectDiagramSteps(
   const { race } = diagnose(shrunk)
   return {
     steps: result.steps ?? [],
-    evidence: listEvidence(result),
+    evidence: result.violations[0]?.evidence ?? [],
     passing: passing && { steps: passing.result.steps ?? [], without: passing.without },
     raceTimesUs: race && [race.read, race.missed, race.write].map(({ atUs }) => atUs),
   }
@@ -75,11 +59,7 @@ function isPlainError({ faults, result }: ShrinkResult): boolean {
 
 function describeReproduction(shrunk: ShrinkResult): string {
   const { faults, faultsBefore, clients } = shrunk
-  if (shrunk.violation.sweep !== undefined) return `${shrunk.violation.sweep.disturbance}.`
-  const withClients =
-    clients === undefined
-      ? ''
-      : ` and ${plural(clients.length, shrunk.stage === undefined ? 'client' : 'request')}`
+  const withClients = clients === undefined ? '' : ` and ${plural(clients.length, 'client')}`
   if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
   if (faults.length === 0) {
     const isRace = shrunk.passing?.without === 'overlapping clients'

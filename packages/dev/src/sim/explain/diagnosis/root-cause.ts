@@ -84,16 +84,9 @@ export function diagnose({
   const { steps = [], violations } = result
   const [violation] = violations
   if (violation === undefined) return { text: NO_CAUSE, places: [] }
-  if (violation.sweep !== undefined) {
-    const { flow, line } = violation.sweep
-    return { text: `Look at ${line ?? flow}.`, places: line === undefined ? [] : [line] }
-  }
   const stated = findStatedPlace(violation, steps)
   if (stated !== undefined) return stated
-  const [subject = ''] = violation.check.split(/ (?:keeps|leaves|gives|splits) /, 1)
-  // The operation has only started the workflow, and the violation says what is left.
-  if (violation.kind === 'comparison' && violation.check.endsWith(' compensated'))
-    return { text: `Look at the compensations of the workflow that ${subject} starts.`, places: [] }
+  const [subject = ''] = violation.check.split(' gives ', 1)
   if (violation.kind === 'comparison' && passing === undefined)
     return lookAt(`${subject}, and the rows below`, subject)
   const evidence = collectEvidence(

@@ -5,15 +5,12 @@
  * For example, `hf1.51f3.9a8b7c6d~2.c0-3_7.o12` is seed 0x51f3 with one fault whose duration is
  * halved twice, clients 0 to 3 and 7, and 12 operations. An optional suffix such as `.v1a2b3c4d` is
  * the hash of the code that failed, and `.pg` means a run on PostgreSQL. A token needs no quoting in a shell.
- * For a generated workload, `.races.q…` runs the race check on the requests that are encoded after the `q`.
  *
  * Invariants:
  *   K1. `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
  *       fault names.
  */
 import { formatHalvings, shortHash } from '../../kernel/faults/fault.ts'
-import { type Stage, STAGES } from '../../checks/violation.ts'
-import type { RunOptions } from '../../run/options.ts'
 
 /** The subset of a seed's faults, clients and operations to run. */
 export interface RunSubset {
@@ -24,10 +21,6 @@ export interface RunSubset {
   readonly clients: readonly number[] | undefined
   /** The number of operations after which the clients stop, or `undefined` for no limit. */
   readonly operations: number | undefined
-  /** For a generated workload, the stage to run. Its steps take the place of clients. */
-  readonly stage?: Stage
-  /** Its requests and attacks, from `encodeSequence`. */
-  readonly sequence?: string
 }
 
 /** The contents of a repro token, as simulation options. */
@@ -39,8 +32,6 @@ export interface Repro {
   readonly onlyClients: readonly number[] | undefined
   readonly operationsMax: number | undefined
   readonly database: 'pglite' | 'postgres'
-  /** Present for a generated workload. */
-  readonly generated?: Pick<RunOptions, 'onlyStage' | 'sequence'>
   /** The hash of the code that failed, or `undefined` if the token does not include one. */
   readonly code: string | undefined
 }
@@ -50,26 +41,14 @@ export const CLIENTS_MAX = 64
 
 const FAULT_HASH = '[0-9a-f]{8}(?:~\\d)?'
 const TOKEN = new RegExp(
-  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.(${STAGES.join('|')})\\.q([\\w-]+))?(\\.pg)?(?:\\.v([0-9a-f]{8}))?$`,
+  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(\\.pg)?(?:\\.v([0-9a-f]{8}))?$`,
 )
 
 /** Parses a repro token. Returns `undefined` if the text is not a valid token. */
 export function parseReproToken(token: string): Repro | undefined {
   const match = TOKEN.exec(token)
-  const [
-    ,
-    planned,
-    seed = '',
-    faults = '',
-    clients,
-    operations,
-    stage,
-    sequence = '',
-    postgres,
-    code,
-  ] = match ?? []
+  const [, planned, seed = '', faults = '', clients, operations, postgres, code] = match ?? []
   if (match === null) return undefined
-  const onlyStage = STAGES.find((each) => each === stage)
   const onlyFaults = faults === 'none' ? [] : faults.split('-')
   return {
     seed: Number.parseInt(seed, 16),
@@ -80,7 +59,6 @@ export function parseReproToken(token: string): Repro | undefined {
     operationsMax: operations === undefined ? undefined : Number(operations),
     database: postgres === undefined ? 'pglite' : 'postgres',
     code,
-    ...(onlyStage && { generated: { onlyStage, sequence } }),
   }
 }
 
@@ -97,7 +75,7 @@ export function appendCodeHash(token: string, hash: string): string {
 /** Formats the repro token for a subset of a seed's run. */
 export function formatReproToken(
   seed: number,
-  { faults, halvings, clients, operations, stage, sequence }: RunSubset,
+  { faults, halvings, clients, operations }: RunSubset,
   kind: 'drawn' | 'planned',
 ): string {
   const hashes = faults.map((name) => formatHalvings(shortHash(name), halvings[name] ?? 0))
@@ -105,9 +83,8 @@ export function formatReproToken(
     `hf1${kind === 'planned' ? 'p' : ''}`,
     seed.toString(16),
     hashes.join('-') || 'none',
-    ...(clients === undefined || stage !== undefined ? [] : [`c${formatRanges(clients)}`]),
+    ...(clients === undefined ? [] : [`c${formatRanges(clients)}`]),
     ...(operations === undefined ? [] : [`o${operations}`]),
-    ...(stage === undefined ? [] : [stage, `q${sequence}`]),
   ]
   return segments.join('.')
 }

@@ -30,7 +30,6 @@ import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, type SingleClientResult, TriedPoints } from './single-client.ts'
 import { appendDatabase, CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
 import type { ShrinkResult } from './shrink-result.ts'
-import { shrinkGenerated } from './shrink-generated.ts'
 
 /** The budgets of the phases. The last one removes clients and operations, and shortens faults. */
 const BUDGETS = {
@@ -132,7 +131,6 @@ export async function shrink(
   options: SimulateOptionsWithEngine,
   violation: Violation,
 ): Promise<ShrinkResult | undefined> {
-  if (options.workload === undefined) return shrinkGenerated(system, options, violation)
   const search = new ShrinkSearch(system, options, violation)
   return (await search.shrinkToSingleFault()) ?? search.shrinkMultipleFaults()
 }

@@ -44,8 +44,7 @@ export async function shrinkSimplest(
   options: SimulateOptionsWithEngine,
   violation: Violation,
 ): Promise<ShrinkResult | undefined> {
-  if (options.plan !== undefined || options.workload === undefined)
-    return shrink(system, options, violation)
+  if (options.plan !== undefined) return shrink(system, options, violation)
   const searches: ShrinkSearch[] = []
   const tried = new TriedPoints()
   const others: Violation[] = []

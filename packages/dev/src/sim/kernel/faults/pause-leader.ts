@@ -14,9 +14,6 @@ const PAUSE_TTLS = 2.5
 /** A short run has few rounds, so each effect is a likelier target than an ordinary message. */
 const WEIGHT = 4
 
-/** Matches the name or target of a fault that pauses a leader. */
-export const LEADER_PAUSE: RegExp = / as leader \S+ before \w+/
-
 /** May pause a sender that is a leader. Returns the delay of its effect in microseconds. */
 export function maybePauseLeader(
   { process }: Incarnation,

@@ -60,7 +60,6 @@ const OPTIONS = [
   'schema',
   'setup',
   'database',
-  'openapi',
 ]
 
 /** Rejects unknown options and missing files. @throws HF_CONFIG_INVALID (effect none) */

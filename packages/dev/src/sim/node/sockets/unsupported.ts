@@ -16,7 +16,7 @@ export const UNSUPPORTED = {
   webSocket:
     'opened a WebSocket, which is not simulated (turn it off, or replace its client with `mocks` or `replacements`)',
   eventStream:
-    'kept a stream of server-sent events open, which is not simulated (end the stream within 3 seconds, do not request it, or list it in `generate.skip`)',
+    'kept a stream of server-sent events open, which is not simulated (end the stream within 3 seconds, or do not request it)',
   proxy: 'used an HTTP proxy, which is not simulated (remove the proxy setting in the simulation)',
   sharedSocket:
     'used a connection that another simulated process opened (create the client or dispatcher in each process, and add its package to `isolatedPackages`)',

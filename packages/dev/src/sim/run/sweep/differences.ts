@@ -16,7 +16,7 @@ import { namesBookkeeping, namesCounter, namesId } from '../../checks/data/names
 import { identifyRow, type Snapshot, subtract, type Table } from '../../checks/data/snapshot.ts'
 import { type Allow, isCallAllowed } from '../../checks/verdict/allow.ts'
 import { EPOCH_MS } from '../../kernel/process.ts'
-import { listLeaves, mapLeaves } from '../../requests/json-leaves.ts'
+import { listLeaves, mapLeaves } from './json-leaves.ts'
 import type { Played, State } from './play.ts'
 import { isMessage, listEffects, toRow } from './vendor-calls.ts'
 

@@ -4,7 +4,7 @@
  * The right results of a race are those of its serial orders, as in Line-Up (Burckhardt et al., PLDI 2010).
  */
 import { namesId, namesState } from '../../checks/data/names.ts'
-import { fieldOf, listLeaves } from '../../requests/json-leaves.ts'
+import { fieldOf, listLeaves } from './json-leaves.ts'
 import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
@@ -25,7 +25,6 @@ export interface Disturbance {
   readonly references: readonly Plan[]
   /** The operations that take part, for `allow`. */
   readonly operations: readonly string[]
-  readonly place?: Place
   /** The call that fails, if one does. */
   readonly call?: string | undefined
   /** True in the later rounds of a loop, which are not run. */
@@ -36,8 +35,6 @@ export interface Disturbance {
 export interface Source {
   readonly baseline: Played
   readonly hasPreviousRelease: boolean
-  /** See `Stage.targets`. */
-  readonly targets?: readonly number[] | undefined
   play(plan: Plan): Promise<Played>
 }
 
@@ -60,14 +57,6 @@ export function listCommands({ sent, commits, vendorCalls }: Played): readonly S
   return sent.filter(({ index, request }) => !request.isQuery || writers.includes(index))
 }
 
-/** Returns the requests that are disturbed. */
-export function listTargets({
-  baseline,
-  targets,
-}: Pick<Source, 'baseline' | 'targets'>): readonly Sent[] {
-  return listCommands(baseline).filter(({ index }) => targets?.includes(index) !== false)
-}
-
 /** Returns the plan that stops the flow before a request, and does something else until the flow would go on. */
 export function replacing(baseline: Played, { index }: Sent, ...actions: readonly Action[]): Plan {
   const next = listCommands(baseline).find((each) => each.index > index)
@@ -86,11 +75,11 @@ export function nameRequest({ index, request }: Sent): string {
 /** Lists everything except races. */
 export async function listFaults(source: Source): Promise<readonly Disturbance[]> {
   const { baseline } = source
-  const all: Disturbance[] = source.targets ? [] : [...listEarlyFaults(baseline)]
+  const all: Disturbance[] = [...listEarlyFaults(baseline)]
   // A timer that an early request has set fires after each later request too.
   const seen = new Set<string>()
   const isNew = (key: string): boolean => !seen.has(key) && Boolean(seen.add(key))
-  for (const sent of listTargets(source)) {
+  for (const sent of listCommands(baseline)) {
     const { index, request } = sent
     const once = replacing(baseline, sent, index)
     const twice = replacing(baseline, sent, index, 'settle', index)
@@ -119,9 +108,7 @@ export async function listFaults(source: Source): Promise<readonly Disturbance[]
       const when = `${place.phase === 'request' ? 'During' : 'After'} ${nameRequest(sent)}`
       all.push(...listFaultsAt(place, { when, plan: once, references: retried, operations }))
     }
-    for (const { fault, description } of endings
-      .slice(source.targets ? sent.earlierEndings : 0)
-      .filter((each) => isNew(each.fault)))
+    for (const { fault, description } of endings.filter((each) => isNew(each.fault)))
       all.push({
         kind: 'ending',
         description: `After ${nameRequest(sent)}, ${description}`,
@@ -164,7 +151,6 @@ function listFaultsAt(
   }
   return faults.map((fault) => ({
     ...common,
-    place,
     kind: 'fault',
     description: `${when}, ${texts[fault]}`,
     plan: { ...plan, at: { place: place.id, fault } },
@@ -174,37 +160,34 @@ function listFaultsAt(
 }
 
 /** Without a previous release, a deploy is a restart, which finds state that is kept only in memory. */
-function listDeploys({ baseline, hasPreviousRelease, targets }: Source): readonly Disturbance[] {
+function listDeploys({ baseline, hasPreviousRelease }: Source): readonly Disturbance[] {
   const references: readonly Plan[] = hasPreviousRelease ? [{}, { deployAfter: 'never' }] : [{}]
   const event = hasPreviousRelease
     ? 'this release replaces the previous one'
     : 'the application restarts'
-  // A target meets a deploy just before it, and its timers meet one after it.
-  return listCommands(baseline)
-    .slice(targets ? -2 : 0)
-    .flatMap((sent) => {
-      const description = `After ${nameRequest(sent)}, ${event}`
-      const plan = { deployAfter: sent.index }
-      const deploy: Disturbance = {
-        kind: 'deploy',
-        description,
-        plan,
-        references,
-        operations: [sent.request.name],
-      }
-      const hasWork = baseline.places.some(
-        ({ request, phase }) => request === sent.index && phase === 'work',
-      )
-      if (!hasPreviousRelease || !hasWork) return deploy
-      return [
-        deploy,
-        {
-          ...deploy,
-          description: `${description} and takes over its work`,
-          plan: { ...plan, leavesWork: true },
-        },
-      ]
-    })
+  return listCommands(baseline).flatMap((sent) => {
+    const description = `After ${nameRequest(sent)}, ${event}`
+    const plan = { deployAfter: sent.index }
+    const deploy: Disturbance = {
+      kind: 'deploy',
+      description,
+      plan,
+      references,
+      operations: [sent.request.name],
+    }
+    const hasWork = baseline.places.some(
+      ({ request, phase }) => request === sent.index && phase === 'work',
+    )
+    if (!hasPreviousRelease || !hasWork) return deploy
+    return [
+      deploy,
+      {
+        ...deploy,
+        description: `${description} and takes over its work`,
+        plan: { ...plan, leavesWork: true },
+      },
+    ]
+  })
 }
 
 /**
@@ -237,11 +220,10 @@ export function listNewStates({ commits }: Played, position: number): readonly s
 /** Races each request with itself, with the next one, and with any later one that writes the same table. */
 export async function listRaces(source: Source): Promise<readonly Disturbance[]> {
   const { baseline } = source
-  const commands = listTargets(source)
-  const isPair = source.targets?.length === 2
+  const commands = listCommands(baseline)
   const all: Disturbance[] = []
   const pairs = new Set<string>()
-  for (const [position, first] of commands.slice(0, isPair ? 1 : undefined).entries()) {
+  for (const [position, first] of commands.entries()) {
     const alone = await source.play(replacing(baseline, first, first.index))
     for (const [distance, second] of commands.slice(position).entries()) {
       const readyAtUs = findReadyTime(baseline, second)
@@ -250,8 +232,7 @@ export async function listRaces(source: Source): Promise<readonly Disturbance[]>
         !pairs.has(pair) &&
         readyAtUs < (commands[position + 1]?.sentAtUs ?? 0) &&
         shareTable(baseline, first, second)
-      if (distance === 0 ? isPair || first.request.isDirect === true : distance > 1 && !isRelated())
-        continue
+      if (distance === 0 ? first.request.isDirect === true : distance > 1 && !isRelated()) continue
       if (distance > 0) pairs.add(pair)
       const race = { baseline, first, second, readyAtUs }
       const holds = listHolds(race, alone, first, second)
@@ -294,7 +275,6 @@ function listHolds(race: Race, alone: Played, held: Sent, arriving: Sent): reado
       references:
         place.phase === 'timer' ? listOrdersAroundTimer(race, own, place) : listOrders(race),
       operations: [arriving.request.name, held.request.name],
-      place,
       isRedundant: place.occurrence >= OCCURRENCES_MAX,
     }
     if (!laterCalls.includes(place)) return hold

@@ -16,15 +16,15 @@ import { subtract } from '../../checks/data/snapshot.ts'
 import { formatAllowLine, isCallAllowed } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
-import { formatStatus, NO_REPLY, outcomeOf, type Reply } from '../../requests/reply.ts'
+import { formatStatus, NO_REPLY, outcomeOf, type Reply } from './reply.ts'
 import { Comparer, isQuantityOff, overwritesNewerState, VENDOR_SUFFIX } from './differences.ts'
 import {
   type Disturbance,
   type DisturbanceKind,
+  listCommands,
   listFaults,
   listNewStates,
   listRaces,
-  listTargets,
   mustBeIdempotent,
   nameRequest,
   replacing,
@@ -87,7 +87,7 @@ export class FlowSweep {
       }
     const runs = [baseline]
     let verdict = this.#checkAlone(baseline, UNDISTURBED)
-    for (const sent of listTargets({ ...this.#stage, baseline })) {
+    for (const sent of listCommands(baseline)) {
       if (verdict !== undefined) break
       const played = await this.#play(replacing(baseline, sent, sent.index))
       runs.push(played)
@@ -106,13 +106,6 @@ export class FlowSweep {
       reach: describeReach(this.#stage.options, runs),
       disturbances,
     }
-  }
-
-  /** Returns the disturbances that the survey does not skip. */
-  async listWanted(group: Group): Promise<readonly Disturbance[]> {
-    return (await this.#list(group)).filter(
-      (each) => each.isRedundant !== true && !this.#isAllowed(each),
-    )
   }
 
   /** Runs a disturbance of the survey. */
@@ -149,7 +142,6 @@ export class FlowSweep {
   async #list(group: Group): Promise<readonly Disturbance[]> {
     const source = {
       baseline: await this.#play({}),
-      targets: this.#stage.targets,
       hasPreviousRelease: hasPreviousRelease(this.#stage.options),
       play: async (plan: Plan) => this.#play(plan),
     }
@@ -163,7 +155,6 @@ export class FlowSweep {
     this.#baseline ??= await play(this.#stage, {})
     const key = JSON.stringify(plan)
     if (key === '{}') return this.#baseline
-    if (this.#stage.targets && isWholeFlow(plan, this.#baseline)) return { ...this.#baseline, plan }
     const played = this.#kept.get(key) ?? (await play(this.#stage, plan, this.#baseline))
     this.#kept.delete(key)
     if ((plan.at ?? plan.ending) === undefined) this.#kept.set(key, played)
@@ -190,7 +181,7 @@ export class FlowSweep {
     const broken = sent.find(
       (each) =>
         lastReply(each).status === 500 &&
-        ((plan.until ?? this.#stage.targets) === undefined ||
+        (plan.until === undefined ||
           (each.index === plan.until && each.request.isIdempotent && plan.at?.fault !== 'hold')),
     )
     const shared = findSharedKey(vendorCalls.filter(({ name }) => !isCallAllowed(allow, name)))
@@ -381,15 +372,6 @@ function countRepeatedValues({ sent }: Played): number {
       .map((field) => JSON.stringify([each.request.name, field])),
   )
   return issued.length - new Set(issued).size
-}
-
-/** True if a plan only sends the rest of the flow in its own order. */
-function isWholeFlow({ until, actions = [], ...others }: Plan, { sent }: Played): boolean {
-  const rest = sent
-    .slice(until)
-    .flatMap(({ index }) => ['settle', index])
-    .slice(1)
-  return Object.keys(others).length === 0 && JSON.stringify(actions) === JSON.stringify(rest)
 }
 
 /** A request that was not accepted may be missing from the reference. */

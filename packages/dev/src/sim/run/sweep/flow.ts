@@ -15,11 +15,9 @@ import {
 } from 'holdfast/internal'
 import { isObject } from '../../../map/index.ts'
 import { toWords } from '../../checks/data/names.ts'
-import type { Snapshot } from '../../checks/data/snapshot.ts'
 import { findOperationByRoute } from '../../checks/operations.ts'
 import type { Client, RawRequest, WorkloadContext } from '../../cluster/workload.ts'
-import { NO_REPLY, parseCookies, type Reply, toReply } from '../../requests/reply.ts'
-import type { RunControls } from '../driver.ts'
+import { NO_REPLY, parseCookies, type Reply, toReply } from './reply.ts'
 import { parseContent, toRoute, type VendorCall } from './vendor-calls.ts'
 
 /**
@@ -85,8 +83,6 @@ export interface FlowHost {
   readonly system: System
   readonly programs: readonly string[]
   readonly vendorCalls: readonly VendorCall[]
-  readonly run: RunControls
-  readonly readRows: () => Snapshot
   send<Value>(request: FlowRequest<Value>): Promise<Value>
   advance(ms: number): Promise<void>
 }

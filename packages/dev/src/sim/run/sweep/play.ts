@@ -13,7 +13,7 @@ import type { WorkloadContext } from '../../cluster/workload.ts'
 import type { StepEnding } from '../../features/workflows/cases.ts'
 import { never } from '../../kernel/current-process.ts'
 import { describeErrorWithLocation } from '../../kernel/process.ts'
-import type { Reply } from '../../requests/reply.ts'
+import type { Reply } from './reply.ts'
 import type { RunControls } from '../driver.ts'
 import type { RunOptions } from '../options.ts'
 import type { SeedResult } from '../results.ts'
@@ -70,8 +70,6 @@ export interface Sent {
   /** The reply to each attempt. */
   readonly replies: Reply[]
   readonly sentAtUs: number
-  /** The number of ways in which the workflows could have ended before it. */
-  readonly earlierEndings: number
   repliedAtUs: number
   /** Set if the flow lets time pass after it. */
   pausesUntilUs?: number
@@ -115,8 +113,6 @@ export interface Stage {
   readonly system: System
   readonly options: RunOptions
   readonly script: (host: FlowHost) => Promise<unknown>
-  /** The indexes of the only request to disturb, or of the only pair to race. The flow must end with them. */
-  readonly targets?: readonly number[]
   readonly layouts: Layouts
   readonly runOnce: (seed: number, options: RunOptions) => Promise<SeedResult>
 }
@@ -158,8 +154,7 @@ export async function play(stage: Stage, plan: Plan, baseline?: Played): Promise
   let observer: SweepObserver | undefined
   let player: Player | undefined
   const trigger = plan.at && { ...plan.at, onHold: async (place: Place) => player?.onHold(place) }
-  // The exploration that has found the targets has made these checks.
-  const hasFinalChecks = baseline === undefined && stage.targets === undefined
+  const hasFinalChecks = baseline === undefined
   const result = await stage.runOnce(1 + (plan.variation ?? 0), {
     ...options,
     startsOnPrevious: plan.deployAfter !== undefined,
@@ -305,8 +300,6 @@ class Player {
         system: stage.system,
         programs: Object.keys(stage.options.programs ?? {}),
         vendorCalls: observer.vendorCalls,
-        run,
-        readRows: () => observer.reader.read(),
         send: async (request) => this.#inTurn(async () => this.#sendForFlow(request)),
         advance: async (ms) =>
           this.#inTurn(async () => this.#perform({ untilUs: run.scheduler.nowUs + ms * 1_000 })),
@@ -423,7 +416,6 @@ class Player {
       index,
       request,
       replies: [],
-      earlierEndings: run.stepEndings.length,
       sentAtUs: nowUs,
       repliedAtUs: nowUs,
     }

@@ -4,7 +4,7 @@
 import type { System } from 'holdfast/internal'
 import { namesLog } from '../../checks/data/names.ts'
 import { ROWS_MAX } from '../../checks/data/snapshot.ts'
-import { formatStatus } from '../../requests/reply.ts'
+import { formatStatus } from './reply.ts'
 import type { RunOptions } from '../options.ts'
 import type { Played } from './play.ts'
 
@@ -66,7 +66,7 @@ export function describeReach(options: RunOptions, runs: readonly Played[]): Rea
 }
 
 /** Lists the vendors that a scenario expects to be called. */
-export function listVendors(
+function listVendors(
   { external }: Pick<System, 'external'>,
   options: RunOptions,
 ): readonly string[] {

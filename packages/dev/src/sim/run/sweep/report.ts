@@ -47,7 +47,7 @@ export function formatSweep(result: SweepResult, formatReplay: (token: string) =
 }
 
 /** Returns the lines of a finding. */
-export function formatFinding(
+function formatFinding(
   finding: Finding,
   formatReplay: (token: string) => string,
 ): readonly string[] {

@@ -7,8 +7,8 @@ import type { OutgoingRequest } from 'holdfast/internal'
 import { isObject } from '../../../map/index.ts'
 import { formatNormalized, normalize } from '../../checks/data/compare.ts'
 import { toWords } from '../../checks/data/names.ts'
-import { fieldOf, listLeaves, mapLeaves } from '../../requests/json-leaves.ts'
-import { parseBody } from '../../requests/reply.ts'
+import { fieldOf, listLeaves, mapLeaves } from './json-leaves.ts'
+import { parseBody } from './reply.ts'
 import type { Place } from './place.ts'
 
 /** What a call asks for. */

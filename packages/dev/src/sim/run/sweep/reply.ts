@@ -1,10 +1,10 @@
 /**
- * The responses to a generated workload, and what they say about the outcome.
+ * The responses to the requests of a flow, and what they say about the outcome.
  */
-import { isObject } from '../../map/index.ts'
-import { normalize } from '../checks/data/compare.ts'
-import { toWords } from '../checks/data/names.ts'
-import type { RawResponse } from '../cluster/workload.ts'
+import { isObject } from '../../../map/index.ts'
+import { normalize } from '../../checks/data/compare.ts'
+import { toWords } from '../../checks/data/names.ts'
+import type { RawResponse } from '../../cluster/workload.ts'
 
 /** A response, or the lack of one. */
 export interface Reply {
@@ -15,30 +15,23 @@ export interface Reply {
   readonly body: unknown
   /** The last path segment and the query parameters of the Location header. */
   readonly location?: Readonly<Record<string, string>>
-  readonly cookies?: Readonly<Record<string, string>>
-  /** Set if a rate limit has refused the request, and says when to come back. */
-  readonly retryAfterMs?: number
 }
 
 /** The reply to a request that timed out or lost its connection. */
 export const NO_REPLY: Reply = { kind: 'failed', status: 0, body: undefined }
 
 /** Parses a response. */
-export function toReply({ status, headers, cookies, text }: Omit<RawResponse, 'json'>): Reply {
+export function toReply({ status, headers, text }: Omit<RawResponse, 'json'>): Reply {
   const url =
     headers['location'] === undefined ? null : URL.parse(headers['location'], 'http://host')
   const id = url?.pathname.split('/').at(-1) ?? ''
   // OAuth 2.0 and many sign-in libraries report a failure in a redirect.
   const isRefused = status >= 400 || url?.searchParams.has('error') === true
-  // Some libraries append the name of the limit.
-  const [, seconds] = Object.entries(headers).find(([name]) => name.startsWith('retry-after')) ?? []
   return {
-    ...(status === 429 && Number(seconds) >= 0 && { retryAfterMs: 1_000 * Number(seconds) }),
     kind: status >= 500 ? 'failed' : isRefused ? 'refused' : 'ok',
     status,
     body: parseBody(text),
     ...(url && { location: { id, ...Object.fromEntries(url.searchParams) } }),
-    cookies: parseCookies(cookies.map((each) => each.split(';', 1).join())),
   }
 }
 
@@ -78,6 +71,6 @@ export function formatStatus(reply: Reply): string {
 }
 
 /** Returns the business error or the error code, if the reply is an error from a Holdfast service. */
-export function findErrorName({ body }: Reply): string | undefined {
+function findErrorName({ body }: Reply): string | undefined {
   return isObject(body) ? /^urn:holdfast:.*:(\w+)$/.exec(String(body['type']))?.[1] : undefined
 }

@@ -1,7 +1,7 @@
 /**
  * Lists and replaces the scalars in a JSON value.
  */
-import { isObject } from '../../map/index.ts'
+import { isObject } from '../../../map/index.ts'
 
 /** The keys and indexes that lead to a part of a JSON value. */
 export type Path = readonly string[]

@@ -1,33 +1,24 @@
 /**
- * A theater with users, tenants, a workflow and a payment provider, in which one bug can be turned on.
+ * A theater with a workflow and a payment provider, in which one bug can be turned on.
  */
 import {
   command,
   contract,
   edge,
   external,
-  query,
-  requirePrincipal,
   workflow,
   service,
   sql,
   system,
   withPrepare,
 } from 'holdfast'
-import { jwt } from 'holdfast/jwt'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'
 
-export type Bug =
-  | 'unlocked-seats'
-  | 'repeated-charge'
-  | 'kept-seats'
-  | 'read-by-colleague'
-  | 'canceled-by-other-tenant'
+export type Bug = 'unlocked-seats' | 'repeated-charge' | 'kept-seats'
 
 const Charge = z.object({ cents: z.int() })
 const Seats = z.object({ show: z.string(), seats: z.int().min(1).max(4) })
-const ById = { input: z.object({ bookingId: z.int32() }), refuses: { notFound: z.object({}) } }
 
 const bank = contract('bank', {
   charge: command({
@@ -40,27 +31,19 @@ const bank = contract('bank', {
 
 export const bankStub = stub(bank, { handlers: { charge: () => undefined } })
 
-const theater = contract(
-  'theater',
-  {
-    book: command({
-      input: Seats,
-      output: z.object({ bookingId: z.int() }),
-      refuses: { soldOut: z.object({}) },
-      idempotencyKey: 'from-caller',
-      http: { route: 'POST /bookings' },
-    }),
-    get: query({ ...ById, output: Seats, http: { route: 'GET /bookings/:bookingId' } }),
-    cancel: command({ ...ById, http: { route: 'DELETE /bookings/:bookingId' } }),
-    donate: command({
-      input: z.object({ donationId: z.string(), cents: z.int().positive() }),
-      idempotencyKey: ({ donationId }) => donationId,
-      http: { route: 'POST /donations' },
-    }),
-    sponsor: command({ input: Seats, idempotencyKey: 'from-caller' }),
-  },
-  { principal: z.object({ id: z.string(), tenant: z.string() }) },
-)
+export const theater = contract('theater', {
+  book: command({
+    input: Seats,
+    output: z.object({ bookingId: z.int() }),
+    refuses: { soldOut: z.object({}) },
+    idempotencyKey: 'from-caller',
+  }),
+  donate: command({
+    input: z.object({ donationId: z.string(), cents: z.int().positive() }),
+    idempotencyKey: ({ donationId }) => donationId,
+  }),
+  sponsor: command({ input: Seats, idempotencyKey: 'from-caller' }),
+})
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const toBank = edge(bank, { only: 'all', deadline: '2s' })
@@ -81,15 +64,8 @@ export function createTheater(bug?: Bug) {
   const own = service(theater, database, {
     uses: [toBank],
     workflows: [sponsoring],
-    authenticate: jwt({ toPrincipal: (claims) => ({ id: claims.sub, tenant: claims['tenant'] }) }),
-    authorize: {
-      book: 'authenticated',
-      get: 'authenticated',
-      cancel: 'authenticated',
-      donate: 'anyone',
-    },
     handlers: {
-      book: async ({ tx, input: { show, seats }, principal, refuse }) => {
+      book: async ({ tx, input: { show, seats }, refuse }) => {
         const lock = bug === 'unlocked-seats' ? '' : 'for update'
         const found = await tx.query<{ seats: number }>(
           `select seats from shows where name = $1 ${lock}`,
@@ -98,26 +74,11 @@ export function createTheater(bug?: Bug) {
         const left = (found.rows[0]?.seats ?? 0) - seats
         if (left < 0) return refuse.soldOut({})
         await tx.query('update shows set seats = $2 where name = $1', [show, left])
-        const { id, tenant } = requirePrincipal(principal)
         const { rows } = await tx.query<{ id: number }>(
-          'insert into bookings (tenant, user_id, show, seats) values ($1, $2, $3, $4) returning id',
-          [tenant, id, show, seats],
+          'insert into bookings (show, seats) values ($1, $2) returning id',
+          [show, seats],
         )
         return { bookingId: rows[0]?.id ?? 0 }
-      },
-      get: async ({ tx, input, principal, refuse }) => {
-        const { rows } = await tx.query<z.infer<typeof Seats>>(
-          'select show, seats from bookings where id = $1 and tenant = $2 and (user_id = $3 or $4)',
-          [input.bookingId, principal?.tenant, principal?.id, bug === 'read-by-colleague'],
-        )
-        return rows[0] ?? refuse.notFound({})
-      },
-      cancel: async ({ tx, input, principal, refuse }) => {
-        const { rowCount } = await tx.query(
-          'delete from bookings where id = $1 and (user_id = $2 or $3)',
-          [input.bookingId, principal?.id, bug === 'canceled-by-other-tenant'],
-        )
-        return rowCount === 0 ? refuse.notFound({}) : undefined
       },
       donate: withPrepare(
         async ({ input: { donationId, cents }, call }) => {

@@ -3,8 +3,6 @@ insert into shows values ('hamlet', 40), ('faust', 4);
 
 create table bookings (
   id serial primary key,
-  tenant text not null,
-  user_id text not null,
   show text not null references shows,
   seats integer not null,
   -- Nothing in the form of this value shows that it is generated.

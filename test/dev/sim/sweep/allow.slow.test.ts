@@ -1,0 +1,61 @@
+/** The line that a finding prints for `allow` silences that finding. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Allow, Flow } from 'holdfast-dev/sim'
+import { sweepSome } from './sweep-some.ts'
+import { type Bug, createTheater, theater } from './theater/system.ts'
+
+interface Case {
+  readonly bug: Bug
+  readonly flow: Flow
+  readonly wanted: RegExp
+  readonly detail: RegExp
+  readonly allowed: readonly [option: keyof Allow, name: string]
+}
+
+const SEAT = { show: 'faust', seats: 1 }
+
+const CASES: readonly Case[] = [
+  {
+    bug: 'unlocked-seats',
+    flow: async (app) => {
+      await app.client(theater).book(SEAT)
+      await app.client(theater).book(SEAT)
+    },
+    wanted: /2\) arrives while .* before `update shows/,
+    detail: /theater\.shows.* every serial order/,
+    allowed: ['races', 'theater.book'],
+  },
+  {
+    bug: 'repeated-charge',
+    flow: (app) => app.client(theater).donate({ donationId: 'd1', cents: 100 }),
+    wanted: /the response to the call bank.charge/,
+    detail: /the effects at bank differ/,
+    allowed: ['calls', 'bank.charge'],
+  },
+  {
+    bug: 'kept-seats',
+    flow: (app) => app.client(theater).sponsor(SEAT),
+    wanted: /'charge' of sponsoring/,
+    detail: /theater\.shows\.seats is still off by -1/,
+    allowed: ['compensations', 'sponsoring'],
+  },
+]
+
+async function findFirst({ flow, wanted }: Case, bug?: Bug, allow: Allow = {}) {
+  const target = { system: createTheater(bug), scenario: { flows: { flow }, allow } }
+  return (await sweepSome(target, wanted)).findings[0]
+}
+
+for (const each of CASES) {
+  test(`${each.bug} is found, but not after the fix or with the printed line`, async () => {
+    const [option, name] = each.allowed
+
+    const finding = await findFirst(each, each.bug)
+
+    assert.match(finding?.detail ?? 'no finding', each.detail)
+    assert.ok(finding?.evidence.at(-1)?.endsWith(`allow: { ${option}: ['${name}'] }`))
+    assert.equal(await findFirst(each), undefined)
+    assert.equal(await findFirst(each, each.bug, { [option]: [name] }), undefined)
+  })
+}
