@@ -99,7 +99,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     accepts: [
       dev('sim/run/a.ts', "import { x } from '../kernel/faults/fault.ts'"),
       dev('sim/node/patch/a.ts', "import { x } from '../loader/compile.ts'"),
-      dev('sim/kernel/a.ts', "import { x } from '../../check/index.ts'"),
+      dev('sim/kernel/a.ts', "import { x } from '../../tokens/index.ts'"),
       dev('sim/kernel/a.test.ts', "import { x } from '../run/simulate.ts'"),
       dev('sim/index.ts', "export { x } from './run/simulate.ts'"),
     ],

@@ -1,7 +1,7 @@
 /** Three real processes that compete for one lease, and the faults that a test applies to them. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
-import { checkFencing } from 'holdfast-dev/check'
+import { checkFencing } from '../../packages/dev/src/sim/database/fencing.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { waitFor } from '../support/leaders/wait-for.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
@@ -86,7 +86,7 @@ export class LeaderGroup implements Disposable {
       ({ token, instance }) =>
         ({ what: 'accepted', resource: 'line', holder: instance, token: BigInt(token) }) as const,
     )
-    assert.deepEqual(checkFencing(history).findings, [])
+    assert.deepEqual(checkFencing(history), [])
     assert.ok(new Set(lines.map(({ token }) => token)).size >= termsMin)
   }
 

@@ -1,5 +1,5 @@
 /** The sequential specification of the bank, for the linearizability checker. */
-import type { Model } from 'holdfast-dev/check'
+import type { Model } from '../support/histories/model.ts'
 import type { z } from 'zod'
 import type { Transfer } from '../../examples/bank/contract.ts'
 

@@ -1,11 +1,13 @@
 /**
  * Judges a run with the invariants of the examples' simulation scenarios and the checkers of
- * `holdfast-dev/check`. The recorders' tables add what those cannot see.
+ * fencing and linearizability. The recorders' tables add what those cannot see.
  */
 import assert from 'node:assert/strict'
-import { checkFencing, checkLinearizable, describeCounterexample } from 'holdfast-dev/check'
 import type { Check, CheckContext, Checks } from 'holdfast-dev/sim'
 import type { Stub } from 'holdfast-dev/testing'
+import { checkFencing } from '../../packages/dev/src/sim/database/fencing.ts'
+import { describeCounterexample } from '../support/histories/counterexample.ts'
+import { checkLinearizable } from '../support/histories/linearizable.ts'
 import * as bank from '../../examples/bank/bank.sim.ts'
 import * as market from '../../examples/market/market.sim.ts'
 import type { ProviderState } from '../../examples/market/provider/stub.ts'
@@ -162,7 +164,7 @@ function recorderChecks(attempts: readonly Attempt[]): Checks {
 
 async function assertFenced({ sql }: CheckContext, resource: string): Promise<void> {
   const lines = await sql(resource, 'select n, token, instance from line order by place')
-  const { findings } = checkFencing(
+  const findings = checkFencing(
     lines.map((line) => ({
       what: 'accepted',
       resource,

@@ -1,5 +1,5 @@
 /** The record of a run: what clients sent and received, and which faults were injected. */
-import type { Operation } from 'holdfast-dev/check'
+import type { Operation } from '../support/histories/history.ts'
 import type { TransferInput, TransferOutput } from './bank-model.ts'
 
 /** One HTTP request. `failed` means that it had no effect, and `unknown` that it may have had one. */

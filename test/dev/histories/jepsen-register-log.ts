@@ -10,9 +10,9 @@
  * Lines from other loggers and from the nemesis are skipped. Any other line is rejected, because
  * silently dropping it could change the verdict.
  */
-import { type History, invalidHistoryError } from '../../../packages/dev/src/check/history.ts'
+import type { History } from '../../support/histories/history.ts'
 import { type LogLine, HistoryBuilder } from './pairing.ts'
-import type { RegisterInput, RegisterOutput } from '../../../packages/dev/src/check/register.ts'
+import type { RegisterInput, RegisterOutput } from '../../support/histories/register.ts'
 
 /**
  * Matches the prefix that old and new Jepsen versions write in `jepsen.log`. `history.txt` has no
@@ -35,7 +35,7 @@ interface LogEvent extends LogLine {
   readonly value: string
 }
 
-/** Parses a Jepsen log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
+/** Parses a Jepsen log. @throws RangeError with the line number. */
 export function readJepsenRegister(text: string): History<RegisterInput, RegisterOutput> {
   const builder = new HistoryBuilder<RegisterInput, RegisterOutput>()
   for (const [index, line] of text.trimEnd().split('\n').entries()) {
@@ -51,7 +51,7 @@ function parseEvent(line: string, number: number): LogEvent | undefined {
     return { number, process, type, f, value }
   if (line.trim() === '' || OTHER_LOGGER_PATTERN.test(line) || NEMESIS_PATTERN.test(line))
     return undefined
-  throw invalidHistoryError(
+  throw new RangeError(
     `line ${number} is not a valid event; expected 'INFO  jepsen.util - 3 :invoke :read nil' or similar, but found: ${line.slice(0, 80)}`,
   )
 }
@@ -75,7 +75,7 @@ function parseInput(event: LogEvent): RegisterInput {
       expected: parseValue({ ...event, value: expected }),
       value: parseValue({ ...event, value: value ?? '' }),
     }
-  throw invalidHistoryError(
+  throw new RangeError(
     `line ${event.number}: ':${event.f} ${event.value}' is not a supported operation; expected the form ':read nil', ':write 3' or ':cas [1 4]'`,
   )
 }
@@ -83,7 +83,7 @@ function parseInput(event: LogEvent): RegisterInput {
 function parseValue({ number, value }: LogEvent): number | null {
   if (value === 'nil') return null
   if (!/^-?\d+$/.test(value))
-    throw invalidHistoryError(`line ${number}: '${value}' must be an integer or nil`)
+    throw new RangeError(`line ${number}: '${value}' must be an integer or nil`)
   if (Number.isSafeInteger(Number(value))) return Number(value)
-  throw invalidHistoryError(`line ${number}: ${value} exceeds 2^53 and would lose precision`)
+  throw new RangeError(`line ${number}: ${value} exceeds 2^53 and would lose precision`)
 }

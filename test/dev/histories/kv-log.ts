@@ -6,8 +6,8 @@
  * are `:get`, `:put` and `:append`. An operation that is still pending at the end of the log has an
  * unknown outcome.
  */
-import type { KvInput, KvOutput } from '../../../packages/dev/src/check/kv.ts'
-import { type History, invalidHistoryError } from '../../../packages/dev/src/check/history.ts'
+import type { KvInput, KvOutput } from '../../support/histories/kv.ts'
+import type { History } from '../../support/histories/history.ts'
 import { type LogLine, HistoryBuilder } from './pairing.ts'
 
 const STRING_PATTERN = String.raw`"(?:[^"\\]|\\.)*"`
@@ -22,7 +22,7 @@ interface LogEvent extends LogLine {
   readonly value: string | null
 }
 
-/** Parses a key-value log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
+/** Parses a key-value log. @throws RangeError with the line number. */
 export function readKv(text: string): History<KvInput, KvOutput> {
   const builder = new HistoryBuilder<KvInput, KvOutput>()
   for (const [index, line] of text.trimEnd().split('\n').entries()) {
@@ -34,7 +34,7 @@ export function readKv(text: string): History<KvInput, KvOutput> {
 function parseEvent(line: string, number: number): LogEvent {
   const [, process, type, f, key, value] = EVENT_PATTERN.exec(line) ?? []
   if (process === undefined || type === undefined || !isOperation(f))
-    throw invalidHistoryError(
+    throw new RangeError(
       `line ${number} is not a valid event; expected '{:process 1, :type :ok, :f :get, :key "x", :value ""}' or similar, but found: ${line.slice(0, 80)}`,
     )
   return {
@@ -57,7 +57,7 @@ function parseString(text: string | undefined, number: number): string | null {
   try {
     return String(JSON.parse(text))
   } catch (cause) {
-    throw invalidHistoryError(
+    throw new RangeError(
       `line ${number}: ${text.slice(0, 40)} is not a valid string: ${String(cause)}`,
     )
   }
@@ -69,16 +69,16 @@ function applyEvent(builder: HistoryBuilder<KvInput, KvOutput>, event: LogEvent)
   if (event.type === 'invoke') return builder.invoke(event, parseInput(event))
   const input = builder.pendingInput(event)
   if (input !== undefined && input.key !== event.key)
-    throw invalidHistoryError(
+    throw new RangeError(
       `line ${event.number}: process ${event.process} completes an operation on key '${event.key}', but invoked it on '${input.key}'`,
     )
   if (event.f === 'get' && event.value === null)
-    throw invalidHistoryError(`line ${event.number}: a get must return a string, not nil`)
+    throw new RangeError(`line ${event.number}: a get must return a string, not nil`)
   builder.complete(event, event.f === 'get' ? event.value : null)
 }
 
 function parseInput({ number, f, key, value }: LogEvent): KvInput {
   if (f === 'get') return { f, key }
-  if (value === null) throw invalidHistoryError(`line ${number}: ${f} requires a string, not nil`)
+  if (value === null) throw new RangeError(`line ${number}: ${f} requires a string, not nil`)
   return { f, key, value }
 }

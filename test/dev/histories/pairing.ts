@@ -7,11 +7,7 @@
  *   P2. An invocation that is still pending at the end of the log has an unknown outcome.
  *   P3. The time of an event is its line number, because a log records order but not duration.
  */
-import {
-  type History,
-  invalidHistoryError,
-  type Operation,
-} from '../../../packages/dev/src/check/history.ts'
+import { type History, type Operation } from '../../support/histories/history.ts'
 
 /** One line of a log. */
 export interface LogLine {
@@ -31,18 +27,18 @@ export class HistoryBuilder<Input, Output> {
   readonly #pending = new Map<string, number>()
   readonly #discarded = new Set<number>()
 
-  /** Records an invocation. @throws HF_HISTORY_INVALID if the process already has one pending. */
+  /** Records an invocation. @throws RangeError if the process already has one pending. */
   invoke({ number, process, f }: LogLine, input: Input): void {
     const pending = this.#operations[this.#pending.get(process) ?? -1]
     if (pending !== undefined)
-      throw invalidHistoryError(
+      throw new RangeError(
         `line ${number}: process ${process} invokes an operation while its invocation on line ${pending.invokedAt} is still pending`,
       )
     this.#pending.set(process, this.#operations.push({ process, invokedAt: number, input }) - 1)
     this.#names.push(f)
   }
 
-  /** Records a completion. @throws HF_HISTORY_INVALID if there is no matching invocation. */
+  /** Records a completion. @throws RangeError if there is no matching invocation. */
   complete(line: LogLine, output: Output): void {
     const index = this.#close(line)
     const operation = this.#operations[index]
@@ -77,11 +73,11 @@ export class HistoryBuilder<Input, Output> {
     const index = this.#pending.get(process)
     const invocation = index === undefined ? undefined : this.#operations[index]
     if (index === undefined || invocation === undefined)
-      throw invalidHistoryError(
+      throw new RangeError(
         `line ${number}: process ${process} has a completion without an invocation`,
       )
     if (this.#names[index] !== f)
-      throw invalidHistoryError(
+      throw new RangeError(
         `line ${number}: process ${process} completes '${f}', but invoked '${this.#names[index]}' on line ${invocation.invokedAt}`,
       )
     this.#pending.delete(process)

@@ -18,11 +18,7 @@
  *
  * Source: Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994).
  */
-import {
-  FindingCollector,
-  type Findings,
-  validateLength,
-} from '../../../packages/dev/src/check/finding.ts'
+import { FindingCollector, type Findings, validateLength } from '../histories/finding.ts'
 
 /** A read or a write of one key in one session. */
 export interface SessionEntry {

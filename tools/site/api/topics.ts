@@ -98,7 +98,6 @@ export const TOPICS: readonly Topic[] = [
   ),
   topic('testing', 'Test kit and stubs', 'test/testing', /dev\/src\/(testing|conform|stubs?)\b/),
   topic('simulation', 'Simulation', 'test/simulation', /dev\/src\/sim\b/),
-  topic('check', 'History checkers', 'test/check', /dev\/src\/check/),
   topic('map', 'The map', 'test/map', /dev\/src\//),
   topic('declarations', 'Other declarations', 'start/concepts', /model\/(?!serialization)/),
   topic('runtime', 'Networks and the runtime', 'build/call-edge', /./),

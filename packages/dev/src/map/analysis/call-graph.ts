@@ -9,7 +9,7 @@
  *   N2. A handler is in `cycleOf` if and only if a chain of calls leads back to it. The members of
  *       a cycle are adjacent in the order.
  */
-import { stronglyConnectedComponents } from '../../check/index.ts'
+import { stronglyConnectedComponents } from './components.ts'
 import { at, get } from '../lookup.ts'
 import type { Graph, HandlerNode, HandlerCall } from '../graph.ts'
 

@@ -1,12 +1,12 @@
 /**
  * Checks that the tokens of a database's committed fenced transactions never decrease, and that no
- * two holders share a token (`check/fencing.ts`).
+ * two holders share a token (`fencing.ts`).
  *
  * It watches the statements as the server executes them, so it sees the true commit order and does
  * not rely on what the fence decides.
  */
 import { LEADER_LEASE_PREFIX } from 'holdfast/internal'
-import { checkFencing, type FencingEntry } from '../../check/index.ts'
+import { checkFencing, type FencingEntry } from './fencing.ts'
 import { classifyStatement, hasTag } from './classify-statement.ts'
 import type { QueryResult } from './transaction-state.ts'
 import type { MonitorViolation } from '../kernel/monitor.ts'
@@ -59,7 +59,7 @@ export class FencingMonitor {
     const last = this.#history.findLast(({ resource }) => resource === entry.resource)
     if (last?.token === entry.token && last.holder === entry.holder) return
     this.#history.push(entry)
-    const [finding] = checkFencing(this.#history).findings
+    const [finding] = checkFencing(this.#history)
     if (finding === undefined) return
     this.reset()
     this.#onViolation({

@@ -711,12 +711,6 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'state leaks between seeds',
     fix: "Add each package that keeps state to the scenario's `isolatedPackages` list, and reset the scenario's own variables at the start of `workload`.",
   },
-  HF_HISTORY_INVALID: {
-    effect: 'none',
-    status: 400,
-    title: 'the history is invalid',
-    fix: 'Correct the problem that the message describes.',
-  },
   HF_TRACES_INVALID: {
     effect: 'none',
     status: 400,

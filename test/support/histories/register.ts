@@ -20,8 +20,6 @@ export type RegisterOutput = Scalar
 
 /**
  * The model of registers with read, write and compare-and-set.
- *
- * @experimental This API can change in any minor version.
  */
 export const register: Model<Scalar, RegisterInput, RegisterOutput> = {
   initial: null,

@@ -10,7 +10,6 @@
  *   H2. An operation that definitely had no effect is omitted from the history.
  *   H3. Times come from one clock shared by all clients, or are line numbers in one log.
  */
-import { HoldfastError } from 'holdfast/internal'
 
 /** The result that the client received, and when it received it. */
 export interface Completion<Output> {
@@ -40,23 +39,18 @@ export const HISTORY_LENGTH_MAX = 1_000_000
 /**
  * Validates the length of a history and the times of its operations.
  *
- * @throws HF_HISTORY_INVALID with the invalid operation and its times, or the exceeded limit.
+ * @throws RangeError with the invalid operation and its times, or the exceeded limit.
  */
 export function validateHistory(history: History<unknown, unknown>): void {
   if (history.length > HISTORY_LENGTH_MAX)
-    throw invalidHistoryError(
+    throw new RangeError(
       `the history has ${history.length} operations, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each key separately`,
     )
   for (const [index, { process, invokedAt, completion }] of history.entries()) {
     const isOrdered = completion === undefined || completion.at >= invokedAt
     if (Number.isNaN(invokedAt) || !isOrdered)
-      throw invalidHistoryError(
+      throw new RangeError(
         `operation ${index} of process ${process} has invalid times: it was invoked at ${invokedAt} and completed at ${completion?.at}`,
       )
   }
-}
-
-/** Creates the error for an invalid history. */
-export function invalidHistoryError(detail: string): HoldfastError {
-  return new HoldfastError('HF_HISTORY_INVALID', { detail })
 }

@@ -20,11 +20,10 @@ test('F1: a write with an old fencing token is reported once a newer one has bee
     entry('accepted', 'a', 1n),
   ]
 
-  assert.deepEqual(checkFencing(history).findings, [
+  assert.deepEqual(checkFencing(history), [
     {
       rule: 'old-token',
       message: 'relay: accepted token 1 of a after token 2 of b',
-      entries: [2, 3],
     },
   ])
 })
@@ -32,21 +31,21 @@ test('F1: a write with an old fencing token is reported once a newer one has bee
 test('F1: an old fencing token that is rejected or used on another resource is not a violation', () => {
   const newer = [entry('granted', 'a', 1n), entry('accepted', 'b', 2n)]
 
-  assert.equal(checkFencing([...newer, entry('refused', 'a', 1n)]).verdict, 'kept')
-  assert.equal(checkFencing([...newer, entry('accepted', 'a', 1n, 'other')]).verdict, 'kept')
+  assert.deepEqual(checkFencing([...newer, entry('refused', 'a', 1n)]), [])
+  assert.deepEqual(checkFencing([...newer, entry('accepted', 'a', 1n, 'other')]), [])
 })
 
 test('F1: a rejected fencing token does not count toward the highest one', () => {
   const history = [entry('granted', 'a', 1n), entry('refused', 'b', 9n), entry('accepted', 'a', 1n)]
 
-  assert.equal(checkFencing(history).verdict, 'kept')
+  assert.deepEqual(checkFencing(history), [])
 })
 
 test('F2: two holders with the same fencing token are reported', () => {
-  const { findings } = checkFencing([entry('granted', 'a', 7n), entry('accepted', 'b', 7n)])
+  const findings = checkFencing([entry('granted', 'a', 7n), entry('accepted', 'b', 7n)])
 
   assert.deepEqual(findings, [
-    { rule: 'shared-token', message: 'relay: token 7 is used by a and by b', entries: [0, 1] },
+    { rule: 'shared-token', message: 'relay: token 7 is used by a and by b' },
   ])
 })
 
@@ -61,8 +60,8 @@ test('F1: a store that compares fencing tokens passes, and one that does not fai
       const unfenced = tokens.map((token) => entry('accepted', `h${token}`, BigInt(token)))
       const isSorted = tokens.every((token, index) => token >= highest(index))
 
-      assert.equal(checkFencing(fenced).verdict, 'kept')
-      assert.equal(checkFencing(unfenced).verdict, isSorted ? 'kept' : 'broken')
+      assert.deepEqual(checkFencing(fenced), [])
+      assert.equal(checkFencing(unfenced).length === 0, isSorted)
     }),
   )
 })

@@ -234,8 +234,6 @@ const TEXT_MAX = 60
 
 /**
  * Formats a counterexample as lines of text.
- *
- * @experimental This API can change in any minor version.
  */
 export function describeCounterexample(part: Counterexample): readonly string[] {
   const { operations, before, optional } = part

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../../holdfast/src/base/errors/index.ts'
 import type { History, Operation } from './history.ts'
 import { kv, type KvInput, type KvOutput } from './kv.ts'
 import { checkLinearizable } from './linearizable.ts'
@@ -137,10 +136,7 @@ test('an expensive key does not hide a simple violation in another key', () => {
 
 test('a completion before its invocation and a time of NaN are rejected', () => {
   for (const invalid of [read('a', [2, 1], null), read('a', [Number.NaN, 1], null)])
-    assert.throws(
-      () => verdictOf(invalid),
-      (error) => isHoldfastError(error, 'HF_HISTORY_INVALID') && /process a/.test(error.message),
-    )
+    assert.throws(() => verdictOf(invalid), { name: 'RangeError', message: /process a/ })
 })
 
 // The property tests below generalize the examples above.

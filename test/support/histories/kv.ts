@@ -14,8 +14,6 @@ export type KvOutput = string | null
 
 /**
  * The model of a key-value store with get, put and append.
- *
- * @experimental This API can change in any minor version.
  */
 export const kv: Model<string, KvInput, KvOutput> = {
   initial: '',

@@ -1,7 +1,7 @@
 /**
- * The result types shared by the event and fencing checkers.
+ * The result of a checker that tests a history against rules.
  */
-import { HISTORY_LENGTH_MAX, invalidHistoryError } from './history.ts'
+import { HISTORY_LENGTH_MAX } from './history.ts'
 
 /** One violation of a rule. */
 export interface Finding<Rule extends string = string> {
@@ -44,11 +44,11 @@ export class FindingCollector<Rule extends string> {
 /**
  * Validates the length of a history.
  *
- * @throws HF_HISTORY_INVALID (effect none) if it exceeds the limit.
+ * @throws RangeError if it exceeds the limit.
  */
 export function validateLength(history: readonly unknown[]): void {
   if (history.length > HISTORY_LENGTH_MAX)
-    throw invalidHistoryError(
+    throw new RangeError(
       `the history has ${history.length} entries, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each edge or resource separately`,
     )
 }

@@ -53,9 +53,7 @@ const FIRST_SLICE_STEPS = 4_096
 /**
  * Checks whether a history is linearizable. `limits` bounds time and memory, and minimizing a
  * counterexample may use the same amount again.
- *
- * @experimental This API can change in any minor version.
- * @throws HF_HISTORY_INVALID (effect none) if the history is malformed.
+ * @throws RangeError if the history is malformed.
  * @example
  * const history = [
  *   { process: 'a', invokedAt: 0, input: { f: 'write', value: 1 },
