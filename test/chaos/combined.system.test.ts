@@ -8,17 +8,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { assertBackgroundWorkRanOnce } from '../combined/checks.ts'
-import {
-  assertSettled,
-  createDriver,
-  eventually,
-  operate,
-  PAUSE_MS,
-  SETTLED_POLL_MS,
-} from '../combined/clients.ts'
+import { assertSettled, createDriver, operate, PAUSE_MS } from '../combined/clients.ts'
 import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 import { createTenants, runTenants } from '../combined/tenants.ts'
 import { database } from '../combined/wallets.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { byLevel } from '../support/level.ts'
 
@@ -84,6 +78,6 @@ test('all features work together during crashes, a deploy, moves and a rebuild',
   }
   await Promise.all([runTenants(tenants, BACKLOG, () => isFinished), disrupt()])
 
-  await eventually(() => assertSettled(databases, everyone), SETTLED_POLL_MS)
+  await eventually(() => assertSettled(databases, everyone))
   await assertBackgroundWorkRanOnce(read)
 })

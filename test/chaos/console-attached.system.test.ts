@@ -9,8 +9,9 @@ import type { RunRepair } from '../../packages/holdfast/src/console/api/workflow
 import pg from 'pg'
 import { cert, key } from '../support/certificate.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { project } from '../support/sim-project.ts'
-import { eventually, startCommand, SYSTEM } from './console-process.ts'
+import { startCommand, SYSTEM } from './console-process.ts'
 import { failingOnce, repaired, store } from './console-system.ts'
 
 const WRITE = 'w'.repeat(32)

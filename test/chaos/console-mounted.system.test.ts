@@ -18,9 +18,9 @@ import pg from 'pg'
 import { z } from 'zod'
 import { checkConsole } from '../support/console-check.ts'
 import { consoleRequest } from '../support/console-request.ts'
+import { eventually } from '../support/eventually.ts'
 import { runSql } from '../support/managed-postgres.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
-import { eventually } from './console-process.ts'
 
 const PATH = '/admin/jobs'
 const jobNamed = (name: string) => job({ name, input: z.string(), run() {} })

@@ -14,9 +14,9 @@ import type { Browser, Locator, Page } from 'playwright-core'
 import { buildConsole } from '../../packages/console/build.ts'
 import { launchBrowser } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { byLevel } from '../support/level.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
-import { eventually } from './console-process.ts'
 import { startPayouts } from './payouts-fleet.ts'
 
 /** The cents of Ada's payouts in each phase. Grace lacks the funds for hers, which is no failure. */

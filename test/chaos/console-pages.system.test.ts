@@ -10,14 +10,10 @@ import axe from 'axe-core'
 import type { Page } from 'playwright-core'
 import type { Status } from '../../packages/dev/src/console/api.ts'
 import { AUTHORIZE_EDGE, listViews, openView } from '../dev/console/pages.ts'
-import {
-  eventually,
-  type RunningMarket,
-  startMarket,
-  TIMEOUT_MS,
-} from '../dev/console/running-market.ts'
+import { type RunningMarket, startMarket, TIMEOUT_MS } from '../dev/console/running-market.ts'
 import { launchBrowser } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { byLevel } from '../support/level.ts'
 
 const HOSTILE = `"><img src=x onerror=alert(1) data-hostile><script data-hostile>alert(2)</script>`
@@ -178,8 +174,10 @@ suite('the console in a browser', () => {
         id: blockedOrderId,
       })
       const { edges } = await market.api('GET /api/map', {})
-      return traceIds.find((each) =>
-        edges.some(({ id, failedTraceId }) => id === AUTHORIZE_EDGE && failedTraceId === each),
+      return (
+        traceIds.find((each) =>
+          edges.some(({ id, failedTraceId }) => id === AUTHORIZE_EDGE && failedTraceId === each),
+        ) ?? false
       )
     })
     await label.filter({ hasText: /authorize.*failing/ }).waitFor()

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { Routes } from '../../packages/dev/src/console/api.ts'
 import { consoleRequest } from '../support/console-request.ts'
@@ -61,18 +60,5 @@ export async function startCommand(
       child.kill('SIGTERM')
       await closed
     },
-  }
-}
-
-/** Repeats `check` until it does not throw, for up to a minute. */
-export async function eventually<T>(check: () => Promise<T>): Promise<T> {
-  const untilMs = performance.now() + 60_000
-  for (;;) {
-    try {
-      return await check()
-    } catch (error) {
-      if (performance.now() > untilMs) throw error
-      await sleep(200)
-    }
   }
 }

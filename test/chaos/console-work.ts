@@ -4,7 +4,7 @@ import { contract, event, job, schedule, subscribe, workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import pg from 'pg'
 import { z } from 'zod'
-import { eventually } from './console-process.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** It has only letters, so that no grouping of errors replaces a part of it. */
 export const SECRET = 'swordfish'

@@ -23,7 +23,7 @@ import {
 import { shop } from '../dev/deploy/project/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { resolveCompose } from '../support/docker-compose.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 import { createCa, issueFor } from '../support/test-pki.ts'
 
@@ -79,15 +79,15 @@ async function assertWorks(
   const exited = Promise.all(services.map((each) => each.exited))
   const passes = async (): Promise<boolean> =>
     (await Promise.all(probes.map(statusOf))).every((status) => status === 200)
-  await Promise.race([waitFor('the probes pass', passes), exited])
-  await waitFor('a call sees the effect of an event', async () => {
+  await Promise.race([eventually(passes, 'the probes pass'), exited])
+  const last = await eventually(async () => {
     const request = { method: 'POST', headers: { 'content-type': 'application/json' } }
     const body = JSON.stringify({ id: randomUUID() })
     const response = await fetch(`http://${addressOf('orders')}:4000/orders`, { ...request, body })
     const text = await response.text()
-    assert.equal(response.status, 200, text)
-    return text !== '{"shipped":0}'
-  })
+    return (response.status !== 200 || text !== '{"shipped":0}') && { response, text }
+  }, 'a call sees the effect of an event')
+  assert.equal(last.response.status, 200, last.text)
   await assert.rejects(fetch(`http://${addressOf('stock-levels')}:4001/livez`), 'it needs TLS')
   for (const { child } of services) child.kill('SIGTERM')
   for (const output of await exited) assert.match(output, /migrations applied: none/)

@@ -11,8 +11,8 @@ import type { BrokerFactory } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
-import { waitUntil } from '../support/broker-rig.ts'
 import { postgres } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { noDatabase } from '../support/manual-services.ts'
 import { type RecordedPool, recordRoundTrips } from '../support/round-trips.ts'
@@ -102,7 +102,7 @@ async function assertCounts(t: TestContext, max: Counts, broker?: BrokerFactory)
   }
   const load = async (until: number): Promise<string[][]> => {
     await Promise.all(Array.from({ length: PRODUCERS }, () => produce(until)))
-    await waitUntil('all events are consumed', () => consumed >= until)
+    await eventually(() => consumed >= until, 'all events are consumed')
     return started.flatMap(({ recorded }) => recorded.take())
   }
   await load(100)

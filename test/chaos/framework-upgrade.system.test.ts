@@ -13,8 +13,9 @@ import { createTenants, runTenants } from '../combined/tenants.ts'
 import { database } from '../combined/wallets.ts'
 import { holdOpen, waitingFor } from '../core/upgrades/next-version.ts'
 import { runCli } from '../support/command-line.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { createDriver, eventually, PAUSE_MS, SETTLED_POLL_MS } from '../combined/clients.ts'
+import { createDriver, PAUSE_MS } from '../combined/clients.ts'
 import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 
 const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
@@ -94,9 +95,8 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   }
   await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
 
-  await eventually(
-    () => assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }),
-    SETTLED_POLL_MS,
+  await eventually(() =>
+    assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }),
   )
   await assertBackgroundWorkRanOnce(read)
 })

@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { type Collector, startCollector } from '../support/collector.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { startDev } from '../support/dev-process.ts'
+import { eventually } from '../support/eventually.ts'
 import { buildGoProgram } from '../support/go-program.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { startLoyalty } from '../support/python-service.ts'
@@ -34,18 +34,6 @@ async function prepare(t: TestContext) {
   const kiosk = async (...args: string[]) =>
     (await promisify(execFile)(program, args, { env })).stdout.trim()
   return { folder, program, env, kiosk, DATABASE_URL: await freshPostgresUrl() }
-}
-
-async function eventually(check: () => unknown): Promise<void> {
-  for (let attempt = 0; attempt < 240; attempt += 1) {
-    try {
-      await check()
-      return
-    } catch {
-      await sleep(250)
-    }
-  }
-  await check()
 }
 
 interface Span {

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, Producer, stringSerializers } from '@platformatic/kafka'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 
@@ -36,7 +36,7 @@ test('an oversized message becomes a dead letter with its position', async () =>
 
   await shop.waitForError(/HF_BROKER_DATA_LOST.*the 2 messages from offset 4 on exceed/)
   const dead = "hf.waiting_event where status = 'parked' and length(payload::text) < 1000"
-  await waitUntil('both are dead letters', async () => (await shop.count(dead)) === 2)
+  await eventually(async () => (await shop.count(dead)) === 2, 'both are dead letters')
   for (const offset of [0, 1])
     assert.equal(await shop.count(`${dead} and error ~ 'offset ${offset},.*exceeds'`), 1)
   assert.deepEqual(await shop.seen(1), { c: [1] })

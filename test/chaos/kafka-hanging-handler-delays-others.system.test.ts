@@ -7,7 +7,7 @@ import { Admin, Producer, stringSerializers } from '@platformatic/kafka'
 import { contract, external, service, sql, subscribe, system, topic, withPrepare } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 
@@ -78,7 +78,7 @@ test('other keys and topics are handled while handlers hang', async () => {
 
   const slow = ['slow1', 'slow2', 'slow3', 'slow4']
   await send('hooks', 1, ...slow)
-  await waitUntil('the handlers hang', () => hanging.length >= slow.length)
+  await eventually(() => hanging.length >= slow.length, 'the handlers hang')
   await send('hooks', 2, 'slow1', 'hook')
   await send('payments', 2, 'payment')
 

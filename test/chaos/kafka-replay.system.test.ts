@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, Producer, stringSerializers } from '@platformatic/kafka'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 
@@ -59,7 +59,7 @@ test('a replay runs each event of its range through one subscription once more, 
   await shop.ledger.query('commit')
   assert.deepEqual(await shop.seen(10), { edge: [1, 2, 3, 4, 2, 3], topic: [1, 2, 3, 4] })
   await replay('billing.invoiced', '--yes')
-  await waitUntil('the queue is empty', async () => (await shop.count('hf.waiting_event')) === 0)
+  await eventually(async () => (await shop.count('hf.waiting_event')) === 0, 'the queue is empty')
 
   assert.deepEqual(await shop.seen(12), { edge: [1, 2, 3, 4, 2, 3], topic: [1, 2, 3, 4, 2, 3] })
   assert.equal(

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict'
 import { readdir, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import {
   AclOperations,
   AclPermissionTypes,
@@ -24,10 +23,10 @@ import { Pool } from 'pg'
 import { z } from 'zod'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.ts'
-import { waitUntil } from '../support/broker-rig.ts'
 import { cert } from '../support/certificate.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster, runKafkaClass } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 import { shardedShop } from '../support/kafka-shop/sharded/system.ts'
@@ -67,11 +66,11 @@ async function createTopic(
 
 async function addPartitions(name: string, count: number): Promise<void> {
   await admin.createPartitions({ topics: [{ name, count, assignments: null }] })
-  await waitUntil(
-    'the partitions exist',
+  await eventually(
     async () =>
       (await producer.metadata({ topics: [name], forceUpdate: true })).topics.get(name)
         ?.partitionsCount === count,
+    'the partitions exist',
   )
 }
 
@@ -99,11 +98,10 @@ async function resume(shop: Deployment): Promise<void> {
 }
 
 async function waitForHealth({ services }: RunningSystem, code: string): Promise<void> {
-  await waitUntil(`health names ${code}`, async () => {
-    await pause(200)
+  await eventually(async () => {
     const response = await fetch(`${services[0]?.origin}/readyz`)
     return (await response.text()).includes(code) && response.ok
-  })
+  }, `health names ${code}`)
 }
 
 async function writeWithJava(topic: string, steps: readonly Step[], codec = 'none'): Promise<void> {
@@ -190,9 +188,9 @@ test('invalid messages and tombstones block only their keys, and a new decoder r
   for (const key of ['a', 'b', 'c']) await write(shop, key, [2])
   await shop.start('ledger')
   assert.deepEqual(await shop.seen(1), { c: [2] })
-  await waitUntil(
-    'both are dead letters',
+  await eventually(
     async () => (await shop.count("hf.waiting_event where status = 'parked'")) === 2,
+    'both are dead letters',
   )
   await shop.stop()
   // They are redriven long after the inbox's retention.
@@ -221,19 +219,21 @@ test("'latest' is fixed once for all partitions, even if the group loses its off
   await shop.start('ledger', options)
   await write(shop, 'a', [2])
   const tool = new Consumer({ ...client(), groupId })
-  await waitUntil("Kafka's tools see the offset", async () => {
+  await eventually(async () => {
     const offsets = await tool.listCommittedOffsets({
       topics: [{ topic: 'latest.in', partitions: [0] }],
     })
     return offsets.get('latest.in')?.[0] === 2n
-  })
+  }, "Kafka's tools see the offset")
   await tool.close()
   await shop.stop()
-  await waitUntil('the group is deleted', async () =>
-    admin.deleteGroups({ groups: [groupId] }).then(
-      () => true,
-      () => false,
-    ),
+  await eventually(
+    async () =>
+      admin.deleteGroups({ groups: [groupId] }).then(
+        () => true,
+        () => false,
+      ),
+    'the group is deleted',
   )
   await write(shop, 'a', [3])
   await write(shop, 'b', [1], 1)
@@ -255,10 +255,10 @@ test('deleted offsets stop their partition until an operator resumes it (kafka-n
 
   await waitForHealth(running, 'HF_BROKER_DATA_LOST')
   assert.deepEqual(await shop.seen(1), { b: [1] })
-  await waitUntil('the lag is measured', async () => {
+  await eventually(async () => {
     const [topic] = (await running.inspect())[0]?.database?.topics ?? []
     return topic?.lag === 3 && topic.stoppedPartitions === 1
-  })
+  }, 'the lag is measured')
   const status = await shop.cli('kafka', 'status')
   assert.equal(status.code, 1)
   assert.match(status.out, /offsets 0 to 1 were deleted/)
@@ -271,9 +271,9 @@ test('a topic that is created again is detected, and its offsets are not mistake
   await using shop = await deploy('recreated')
   await write(shop, 'a', [1])
   await shop.start('ledger')
-  await waitUntil(
-    'the position has moved',
+  await eventually(
     async () => (await shop.count('hf.kafka_position where next_offset = 1')) === 1,
+    'the position has moved',
   )
   await admin.deleteTopics({ topics: ['recreated.in'] })
   await createTopic('recreated.in')
@@ -324,18 +324,18 @@ test('the consumer passes aborted transactions, markers and compacted offsets (k
     await transaction[end]()
   }
   await transact('commit')
-  await waitUntil(
-    'the topic is compacted',
+  await eventually(
     async () => (await readWithJava('gaps.in', 2))[1]?.[3]?.includes('"n":3') === true,
+    'the topic is compacted',
   )
   await shop.start('ledger')
   await shop.seen(3)
   await transact('abort')
   await transactional.close()
 
-  await waitUntil(
-    'the last marker is passed',
+  await eventually(
     async () => (await shop.count('hf.kafka_position where next_offset = 8')) === 1,
+    'the last marker is passed',
   )
   assert.deepEqual(await shop.seen(3), { a: [1], b: [3], commit: [1] })
 })
@@ -393,12 +393,12 @@ test('a sharded consumer drops the messages that it reads again after its bucket
   const keys = upTo(20).map((n) => `k${n}`)
   const consumeStep = async (n: number): Promise<void> => {
     await producer.send({ messages: keys.flatMap((key) => toMessages(shop, key, [n])) })
-    await waitUntil(
-      'the position is at the end',
+    await eventually(
       async () =>
         (await shop.count(
           `hf.kafka_position where next_offset = ${n * keys.length} and ${NOTHING_WAITS}`,
         )) === 1,
+      'the position is at the end',
     )
   }
   await consumeStep(1)
@@ -435,15 +435,15 @@ test('a backlog continues after a slow handler and a rebalance (platformatic#228
   await entered.promise
   await shop.start('ledger')
   const groupId = 'holdfast-backlog.ledger.backlog.in'
-  await waitUntil('both instances are in the group', async () => {
+  await eventually(async () => {
     const groups = await admin.describeGroups({ groups: [groupId] })
     return groups.get(groupId)?.members.size === 2
-  })
+  }, 'both instances are in the group')
   await write(shop, 'a', upTo(500).slice(250))
   await write(shop, 'b', upTo(500).slice(250), 1)
-  await waitUntil(
-    'the readers have passed the slow messages',
+  await eventually(
     async () => (await shop.count('hf.kafka_position where next_offset = 500')) === 2,
+    'the readers have passed the slow messages',
   )
   released.resolve()
 
@@ -469,10 +469,10 @@ test('a database that loses its last commits consumes those messages again, in o
   await using shop = await deploy('restored')
   await write(shop, 'a', [1, 2])
   await shop.start('ledger')
-  await waitUntil(
-    'the position has moved, and nothing waits',
+  await eventually(
     async () =>
       (await shop.count(`hf.kafka_position where next_offset = 2 and ${NOTHING_WAITS}`)) === 1,
+    'the position has moved, and nothing waits',
   )
   await shop.ledger.query(
     'delete from seen; delete from hf.inbox; update hf.kafka_position set next_offset = 0, leader_epoch = -1',
@@ -485,12 +485,12 @@ test('a database that loses its last commits consumes those messages again, in o
 test('an idle partition notices a rewound position, and a new messageId repeats nothing', async () => {
   await using shop = await deploy('rewound')
   const waitForEnd = async (end: number): Promise<void> =>
-    waitUntil(
-      'the position is at the end, and nothing waits',
+    eventually(
       async () =>
         (await shop.count(
           `hf.kafka_position where next_offset = ${end} and end_offset = ${end} and ${NOTHING_WAITS}`,
         )) === 1,
+      'the position is at the end, and nothing waits',
     )
   await write(shop, 'a', [1, 2])
   await shop.start('ledger')
@@ -546,13 +546,15 @@ test('a record that Kafka rejects fails alone', async () => {
   )
 
   await shop.seen(16)
-  await waitUntil('the attempt is counted', () =>
-    shop.telemetry.some(
-      (each) =>
-        each.type === 'event.delivery_failed' &&
-        each.attempts > 0 &&
-        each.error.includes('HF_EVENT_INVALID'),
-    ),
+  await eventually(
+    () =>
+      shop.telemetry.some(
+        (each) =>
+          each.type === 'event.delivery_failed' &&
+          each.attempts > 0 &&
+          each.error.includes('HF_EVENT_INVALID'),
+      ),
+    'the attempt is counted',
   )
 })
 
@@ -604,9 +606,9 @@ test('a principal is derived after the earlier messages of its key, and a waitin
   // The first messages may have crashed a process, so no code runs for them before crashes are counted.
   assert.deepEqual(waitingAtCalls, [2, 1])
   await write(shop, 'a', [3])
-  await waitUntil(
-    'it waits',
+  await eventually(
     async () => (await shop.count("hf.waiting_event where account like '%t2'")) === 1,
+    'it waits',
   )
 })
 
@@ -708,7 +710,7 @@ test('a second deployment with the same name is refused by the group, and takes 
   await twin.ledger.query(`
     create or replace function hf.database_identity() returns text language sql as $$ select '${identity}' $$;
     update hf.restore set identity = hf.database_identity()`)
-  await waitUntil('the twin has a partition', async () => (await twin.count()) > 0)
+  await eventually(async () => (await twin.count()) > 0, 'the twin has a partition')
 })
 
 test('without Kafka, a service starts and commits, health says why, and it recovers (platformatic#206)', async () => {

@@ -12,7 +12,7 @@ import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin } from '@platformatic/kafka'
 import { Pool } from 'pg'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 import { byLevel, isFull } from '../support/level.ts'
@@ -25,7 +25,6 @@ const ROUNDS = byLevel({ push: 1, full: 4 })
 
 /** Longer than the session timeout of 10 seconds. */
 const PAUSE_MS = 15_000
-const WAIT_MS_MAX = 300_000
 
 let cluster: KafkaCluster
 
@@ -68,15 +67,11 @@ class Instance {
   }
 }
 
-async function poll(what: string, condition: () => Promise<boolean>): Promise<void> {
-  await waitUntil(what, async () => (await condition()) || pause(300, false), WAIT_MS_MAX)
-}
-
 /** Waits until all replicas are in sync, and returns the leaders of the shop's partitions. */
 async function findLeaders({ name }: Deployment): Promise<readonly number[]> {
   const admin = new Admin({ clientId: 'test', bootstrapBrokers: cluster.brokers, retries: 30 })
   let leaders: number[] = []
-  await poll('all replicas are in sync', async () => {
+  await eventually(async () => {
     const { topics } = await admin.metadata({
       topics: [`holdfast-${name}.orders.ledger`, `${name}.out`],
       forceUpdate: true,
@@ -84,7 +79,7 @@ async function findLeaders({ name }: Deployment): Promise<readonly number[]> {
     const partitions = [...topics.values()].flatMap((each) => each.partitions)
     leaders = partitions.map(({ leader }) => leader)
     return partitions.every(({ isr, replicas }) => isr.length === replicas.length)
-  })
+  }, 'all replicas are in sync')
   await admin.close()
   return leaders
 }
@@ -111,12 +106,12 @@ async function runChaos(shop: Deployment): Promise<void> {
     }
   }
   const waitForAcknowledgments = async (): Promise<void> =>
-    poll('Kafka has acknowledged every event', async () => {
+    eventually(async () => {
       const unsent = await orders.query(
         'select from hf.outbox union all select from hf.waiting_event limit 1',
       )
       return unsent.rowCount === 0
-    })
+    }, 'Kafka has acknowledged every event')
   for (let round = 0; round < ROUNDS; round += 1) {
     const [paused, killed, restarted] = [0, 1, 2].map((each) => consumers[(round + each) % 3])
     const leader = cluster.servers[(await findLeaders(shop))[round] ?? -1]
@@ -141,7 +136,7 @@ async function runChaos(shop: Deployment): Promise<void> {
     ])
   }
   await waitForAcknowledgments()
-  await poll('each partition is consumed or stopped', async () => {
+  await eventually(async () => {
     if ((await shop.count()) >= EVENTS) return true
     const stopped = await shop.count('hf.kafka_position where problem is not null')
     return (
@@ -149,7 +144,7 @@ async function runChaos(shop: Deployment): Promise<void> {
       (await shop.count('hf.kafka_position where problem is null and next_offset < end_offset')) ===
         0
     )
-  })
+  }, 'each partition is consumed or stopped')
 }
 
 function stepOfEachKey(prefix: string, n: number): { key: string; n: number }[] {
@@ -174,12 +169,12 @@ if (isFull)
 
     // Events are still missing after the consumer has continued to the last event of every key.
     await shop.start('ledger', { isLooped: true })
-    await poll('every key has reached its last event', async () => {
+    await eventually(async () => {
       await shop.ledger.query(
         'update hf.kafka_position set is_loss_accepted = true where problem is not null',
       )
       return (await shop.count(`seen where n = ${STEPS}`)) === 2 * KEYS_PER_EVENT
-    })
+    }, 'every key has reached its last event')
     const lost = EVENTS - (await shop.count())
     context.diagnostic(`${lost} of ${EVENTS} events were lost`)
     assert.ok(lost > 0)

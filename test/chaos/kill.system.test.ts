@@ -11,9 +11,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { isHoldfastError } from 'holdfast'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { byLevel } from '../support/level.ts'
 import { staffToken } from '../support/market-tokens.ts'
 import { audit, queryRows, waitUntilSettled } from './market-audit.ts'
@@ -130,9 +130,9 @@ class Chaos {
       ledger: RECORD_ROUNDS,
     }))
       await queryRows(this.#market, service, `do $script$ begin ${text}; end $script$`)
-    await until('the first comparison has ended', async () => {
+    await eventually(async () => {
       return (await queryRows(this.#market, 'ledger', POSTPONE_RECONCILIATION)).length > 0
-    })
+    }, 'the first comparison has ended')
   }
 
   /** Kills an instance as it calls the provider for a workflow, and restarts it. */
@@ -143,14 +143,14 @@ class Chaos {
     // most of the time. An order therefore meets at most two kills.
     const earlier = this.#loads.filter(({ origin }) => origin === victim.origin).slice(0, -1)
     await Promise.all(earlier.map(({ conflicts }) => conflicts))
-    await until('the backlog shrinks', async () => {
+    await eventually(async () => {
       const finished = `select count(*) from orders where status <> 'pending'`
       const [row] = await queryRows(this.#market, 'orders', finished)
       return this.#loads.length * ORDERS_PER_FAULT - Number(row?.['count']) <= BACKLOG_MAX
-    })
+    }, 'the backlog shrinks')
     const { length: before } = this.#acknowledged
     const placed = this.#order(victim, 50)
-    await until('an order is accepted', () => this.#acknowledged.length > before)
+    await eventually(() => this.#acknowledged.length > before, 'an order is accepted')
     // If other instances happen to make all the calls, it is killed after the last order.
     await Promise.race([nextRequest(victim, '/charges'), placed])
     await victim.kill()
@@ -168,9 +168,9 @@ class Chaos {
     const [lease] = await queryRows(this.#market, 'ledger', current)
     const successor = `select from round where token > ${String(lease?.['token'])}`
     await pause(PAUSE_MS_MIN)
-    await until('another leader commits', async () => {
+    await eventually(async () => {
       return (await queryRows(this.#market, 'ledger', successor)).length > 0
-    })
+    }, 'another leader commits')
     leader.signal('SIGCONT')
     // Let it act on its stale lease and claims before it can be killed.
     await leader.ready()
@@ -229,22 +229,4 @@ function nextRequest(instance: MarketInstance, prefix: string): Promise<MarketIn
       if (path.startsWith(prefix)) resolve(instance)
     }
   })
-}
-
-async function until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + WAIT_MS_MAX
-  const attempt = async (): Promise<boolean> => {
-    try {
-      return await isDone()
-    } catch (error) {
-      // On a busy machine, the test's own connection or query can time out.
-      if (isHoldfastError(error, 'HF_DB_UNREACHABLE')) return false
-      if (isHoldfastError(error, 'HF_DB_TIMEOUT')) return false
-      throw error
-    }
-  }
-  while (!(await attempt())) {
-    assert.ok(performance.now() < deadlineMs, `timed out waiting until ${what}`)
-    await pause(200)
-  }
 }

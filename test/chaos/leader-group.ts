@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { checkFencing } from '../../packages/dev/src/sim/database/fencing.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 
@@ -39,11 +39,11 @@ export class LeaderGroup implements Disposable {
   async waitForProgress(): Promise<Instance> {
     const count = (await this.#lines()).length
     let writer: Instance | undefined
-    await waitFor('a running instance writes a line', async () => {
+    await eventually(async () => {
       const last = (await this.#lines()).slice(count).at(-1)
       writer = [...this.#instances].find(({ child }) => String(child.pid) === last?.instance)
       return writer !== undefined
-    })
+    }, 'a running instance writes a line')
     return writer ?? assert.fail()
   }
 
@@ -60,17 +60,17 @@ export class LeaderGroup implements Disposable {
     await this.waitForProgress()
     for (const each of this.#instances) each.output = ''
     let victim: Instance | undefined
-    await waitFor('the leader pauses', async () => {
+    await eventually(async () => {
       victim = [...this.#instances].find(({ output }) => output.includes('pausing'))
       if (victim !== undefined) return true
       for (const { child } of this.#instances) child.send(point)
       return false
-    })
+    }, 'the leader pauses')
     const paused = victim ?? assert.fail()
     for (const { child } of this.#instances) child.send('nowhere')
-    await waitFor('a successor writes', async () => (await this.waitForProgress()) !== paused)
+    await eventually(async () => (await this.waitForProgress()) !== paused, 'a successor writes')
     paused.child.kill('SIGCONT')
-    await waitFor('the stale round fails', () => /pausing.*leader:lines/s.test(paused.output))
+    await eventually(() => /pausing.*leader:lines/s.test(paused.output), 'the stale round fails')
     return paused.output
   }
 
@@ -103,7 +103,7 @@ export class LeaderGroup implements Disposable {
     const instance = { child, output: '' }
     child.stdout?.on('data', (chunk: Buffer) => (instance.output += chunk.toString()))
     this.#instances.add(instance)
-    await waitFor('an instance is ready', () => instance.output.includes('ready'))
+    await eventually(() => instance.output.includes('ready'), 'an instance is ready')
   }
 
   /** Rounds hold one row lock until they commit, so `place` follows the commit order. */

@@ -11,8 +11,8 @@ import { generateNginxRoutes } from '../../packages/dev/src/deploy/index.ts'
 import { startProcess } from '../dev/http-api/deployments.ts'
 import { launchBrowser, serveFiles } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { startNginx } from '../support/nginx-server.ts'
 
 const PAGE = `<input type="file"><script type="module">
@@ -78,7 +78,8 @@ test('a browser uploads a file, watches a job, and loses no event in a rolling r
   ])
   const website = stack.use(await serveFiles({ '/': PAGE, ...Object.fromEntries(clients) }))
   const page = await stack.use(await launchBrowser()).newPage()
-  const until = (condition: string) => waitFor(condition, () => page.evaluate<boolean>(condition))
+  const until = (condition: string) =>
+    eventually(() => page.evaluate<boolean>(condition), condition)
   await page.goto(`${website.origin}/#${origin}`)
   await page.setInputFiles('input', {
     name: 'ada.png',

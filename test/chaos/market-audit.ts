@@ -3,17 +3,16 @@
  */
 import { STATUS_SQL } from '../../packages/holdfast/src/features/workflows/client.ts'
 import assert from 'node:assert/strict'
-import { setTimeout as pause } from 'node:timers/promises'
 import { connectService } from '../../packages/holdfast/src/adapters/index.ts'
 import { readConfig } from '../../packages/holdfast/src/host/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import type { AcknowledgedOrder } from '../../examples/market/load.ts'
 import { market as system } from '../../examples/market/system.ts'
+import { eventually } from '../support/eventually.ts'
 import { staffToken } from '../support/market-tokens.ts'
 import type { Market } from './market-process.ts'
 
-const SETTLE_MS_MAX = 300_000
 const POLL_BATCH_SIZE = 20
 
 /**
@@ -29,28 +28,31 @@ export async function waitUntilSettled(
     const headers = { authorization: `Bearer ${staffToken()}` }
     return Object(await (await fetch(new URL(path, server.origin), { headers })).json())
   }
-  const deadlineMs = performance.now() + SETTLE_MS_MAX
-  const wait = async (problem: string): Promise<void> => {
-    assert.ok(performance.now() < deadlineMs, `${problem}:\n${server.output()}`)
-    await pause(200)
-  }
   const open = acknowledged.map(({ orderId }) => orderId)
   while (open.length > 0) {
     // Poll in small batches, because the service would shed a thousand concurrent requests.
-    const batch = open.splice(0, POLL_BATCH_SIZE)
-    const orders = await Promise.all(batch.map(async (id) => get(`/orders/${id}`)))
-    // An order's status is a string. In an error response, it is the HTTP status code.
-    const statuses = orders.map(({ status }) => status)
-    assert.ok(!statuses.includes(404), 'an acknowledged order was lost')
-    const waiting = batch.filter((_, n) => statuses[n] !== 'paid' && statuses[n] !== 'rejected')
-    open.push(...waiting)
-    if (waiting.length > 0) await wait(`${open.length} orders are pending, such as ${waiting[0]}`)
+    let batch = open.splice(0, POLL_BATCH_SIZE)
+    let isLost = false
+    await eventually(async () => {
+      const orders = await Promise.all(batch.map(async (id) => get(`/orders/${id}`)))
+      // An order's status is a string. In an error response, it is the HTTP status code.
+      const statuses = orders.map(({ status }) => status)
+      isLost ||= statuses.includes(404)
+      batch = batch.filter((_, n) => statuses[n] !== 'paid' && statuses[n] !== 'rejected')
+      assert.ok(isLost || batch.length === 0, `${batch[0]} is pending:\n${server.output()}`)
+    })
+    assert.ok(!isLost, 'an acknowledged order was lost')
   }
   const captured = (await market.charges()).filter(({ status }) => status === 'captured')
   const total = captured.reduce((sum, { cents }) => sum + cents, 0)
   for (const [account, cents] of Object.entries({ cash: total, sales: 0 - total })) {
-    while ((await get(`/accounts/${account}`))['cents'] !== cents)
-      await wait(`the balance of ${account} is not ${cents}`)
+    await eventually(async () =>
+      assert.equal(
+        (await get(`/accounts/${account}`))['cents'],
+        cents,
+        `the balance of ${account}`,
+      ),
+    )
   }
 }
 

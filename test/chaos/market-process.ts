@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { eventually } from '../support/eventually.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 import type { ListedCharge } from '../support/provider/charge-log.ts'
@@ -27,11 +27,6 @@ export const cli: string = join(repository, 'packages/holdfast/src/cli/main.ts')
 export const instrumentFlag: string = `--import=${new URL('instrument.ts', import.meta.url).href}`
 /** The fraction of requests that the provider rejects with `Retry-After`. */
 const BUSY_RATE = 0.1
-/**
- * Readiness is polled ten times per second. A busy machine can take minutes to create four
- * databases.
- */
-const READY_TRIES_MAX = 1_800
 /** How long a process may take to shut down gracefully before it is killed, in ms. */
 const STOP_MS_MAX = 70_000
 
@@ -56,14 +51,13 @@ export async function waitUntilReady(
   process: ChildProcess | undefined,
   getOutput: () => string = () => '',
 ): Promise<void> {
-  for (let tries = 0; tries < READY_TRIES_MAX; tries += 1) {
+  const isRunning = (): boolean => process?.exitCode === null
+  await eventually(async () => {
     const response = await fetch(`${origin}/readyz`).catch(() => undefined)
     await response?.body?.cancel()
-    if (response?.ok) return
-    assert.equal(process?.exitCode, null, `the process exited during startup:\n${getOutput()}`)
-    await pause(100)
-  }
-  assert.fail(`the process was not ready in time:\n${getOutput()}`)
+    assert.ok(response?.ok === true || !isRunning(), `the process is not ready:\n${getOutput()}`)
+  })
+  assert.ok(isRunning(), `the process exited during startup:\n${getOutput()}`)
 }
 
 /**

@@ -7,8 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import manifest from '../../package.json' with { type: 'json' }
+import { eventually } from '../support/eventually.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 
@@ -36,13 +36,8 @@ test('one command serves payouts without a database server', { timeout: 180_000 
   let output = ''
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (output += text))
-  const waitFor = async (isDone: () => boolean | Promise<boolean>): Promise<void> => {
-    while (!(await isDone())) {
-      assert.equal(child.exitCode, null, output)
-      await sleep(200, undefined, { signal: t.signal })
-    }
-  }
-  await waitFor(() => output.includes('/mode/down'))
+  await eventually(() => output.includes('/mode/down') || child.exitCode !== null)
+  assert.equal(child.exitCode, null, output)
   const banner = output
   const [app, vendor] = banner.match(/http:\/\/[\d.]+:\d+/g) ?? []
   const readLedger = async () => Object(await (await fetch(`${vendor}/ledger`)).json())
@@ -60,7 +55,7 @@ test('one command serves payouts without a database server', { timeout: 180_000 
     ),
   )
   for (const { status } of responses) assert.equal(status, 202)
-  await waitFor(async () => (await readLedger()).mails.length >= 2)
+  await eventually(async () => (await readLedger()).mails.length >= 2)
 
   assert.deepEqual((await readLedger()).transfers, [transfer, transfer])
   assert.match(await (await fetch(`${app}/account`, { headers })).text(), /"balance":995000/)

@@ -9,8 +9,8 @@ import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { byLevel } from '../support/level.ts'
 import { type Nginx, startNginx } from '../support/nginx-server.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
@@ -42,7 +42,7 @@ class Instance implements Disposable {
       env: this.#environment,
       stdio: ['ignore', 'ignore', 'inherit'],
     })
-    await waitFor('the instance is ready', async () => (await this.probe())?.status === 200)
+    await eventually(async () => (await this.probe())?.status === 200, 'the instance is ready')
   }
 
   async probe(): Promise<{ status: number; connection: string | null; body: string } | undefined> {
@@ -79,7 +79,7 @@ class Load implements AsyncDisposable {
 
   async waitForMore(): Promise<void> {
     const length = this.statuses.length + LAG_REQUESTS
-    await waitFor('more requests have completed', () => this.statuses.length >= length)
+    await eventually(() => this.statuses.length >= length, 'more requests have completed')
   }
 
   async #run(origin: string, account: string): Promise<void> {
@@ -118,10 +118,10 @@ async function startBank(stack: AsyncDisposableStack, delayMs: number) {
 async function stop(instance: Instance, other: Instance, nginx: Nginx, load: Load) {
   const exited = instance.terminate()
   let probe = await instance.probe()
-  await waitFor('readiness fails', async () => {
+  await eventually(async () => {
     probe = await instance.probe()
     return probe === undefined || probe.body.includes('"stopping":true')
-  })
+  }, 'readiness fails')
   await load.waitForMore()
   await nginx.setUpstreams([other.port])
   assert.equal(await exited, 0)

@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
@@ -13,6 +12,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { yearly } from '../features/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { ALL_FEATURES } from '../support/all-features.ts'
+import { eventually } from '../support/eventually.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 
 test(
@@ -33,7 +33,7 @@ test(
     }
     const waitForRuns = async (name: string, count: number): Promise<void> => {
       const text = 'select from run where release = $1'
-      while ((await database.query(text, [name])).rows.length < count) await sleep(100)
+      await eventually(async () => (await database.query(text, [name])).rows.length >= count)
     }
 
     const expireLeases = () =>

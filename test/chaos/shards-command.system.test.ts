@@ -14,9 +14,10 @@ import type {
 } from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
-import { eventually, startCommand } from './console-process.ts'
+import { startCommand } from './console-process.ts'
 
 const FOLDER = 'test/features/sharding/rebalancing/tenants'
 const READ_TOKEN = 'r'.repeat(32)

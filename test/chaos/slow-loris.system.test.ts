@@ -12,6 +12,7 @@ import { after, before, suite, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import type { Listener } from '../../packages/holdfast/src/base/world/index.ts'
+import { eventually } from '../support/eventually.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
@@ -104,13 +105,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     return latencies
   }
 
-  async function waitUntilIdle(): Promise<void> {
-    for (let attempt = 0; attempt < 100 && shop.inFlight() > 0; attempt += 1) {
-      await sleep(20)
-    }
-    assert.equal(shop.inFlight(), 0)
-  }
-
   function countExpired(): number {
     return shop.telemetry.filter(
       (event) => event.type === 'request.completed' && event.code === 'HF_DEADLINE_EXPIRED',
@@ -140,6 +134,6 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     assert.ok(bodiesMs < DEADLINE_MS + 5_000, `slow bodies held a connection for ${bodiesMs} ms`)
     assert.ok(headsMs < HEAD_MS_MAX, `slow headers held a connection for ${headsMs} ms`)
     assert.equal(countExpired(), SLOW_CLIENTS)
-    await waitUntilIdle()
+    await eventually(() => shop.inFlight() === 0)
   })
 })

@@ -9,13 +9,13 @@ import { connect as connectSocket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
 import pg from 'pg'
 import { collectDatabases } from '../../packages/dev/src/cli/db/access.ts'
 import type { Borrow } from '../../packages/dev/src/cli/db/client-session.ts'
 import { openSqlPort } from '../../packages/dev/src/cli/db/sql-port.ts'
 import { Writer } from '../../packages/dev/src/wire/index.ts'
 import { connectPglite } from '../../packages/holdfast/src/adapters/index.ts'
+import { eventually } from '../support/eventually.ts'
 import { TEMPLATES } from '../support/pglite-template.ts'
 import { selectSimulatorPrograms } from '../support/postgres-server.ts'
 
@@ -91,7 +91,7 @@ test('the SQL port', { timeout: 240_000 }, async (t) => {
     const connection = await pool.acquire(WAIT_MS)
     await connection.script(`begin; insert into notes values ('uncommitted')`)
     const commit = client.query('commit')
-    while (pool.usage?.().waiting === 0) await setImmediate()
+    await eventually(() => pool.usage?.().waiting !== 0)
     await connection.script('rollback')
     connection.release({ broken: false })
     await commit

@@ -20,7 +20,7 @@ import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'
 import { start, writeMigrations } from '../support/citus-services.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { removeCommitBarrier } from './protections.ts'
 
 const Payment = z.object({ id: z.string() })
@@ -137,13 +137,13 @@ test('nothing runs before its rows are visible', async (t) => {
     await fault
     assert.equal((await app.post('/pay', { id: 'p1' })).error, undefined)
     assert.equal(await visible('p1'), ROWS - 1)
-    await waitFor('all work has run', () => !seenBy('p1').includes(undefined))
+    await eventually(() => !seenBy('p1').includes(undefined), 'all work has run')
     assert.deepEqual(seenBy('p1'), [ROWS, ROWS, ROWS])
   })
 
   await t.test('while the commit cannot be finished, replays fail and work waits', async () => {
     await app.post('/open', { id: 'r1' })
-    await waitFor('the run is busy', () => busy.hasBegun)
+    await eventually(() => busy.hasBegun, 'the run is busy')
     const unblock = citus.block(/COMMIT PREPARED/)
     for (const [path, id] of [
       ['/pay', 'p2'],
@@ -161,9 +161,9 @@ test('nothing runs before its rows are visible', async (t) => {
     assert.equal(seen.get('r1 running workflow'), undefined)
 
     unblock()
-    await waitFor('all work has run', () => !seenBy('p2').includes(undefined))
+    await eventually(() => !seenBy('p2').includes(undefined), 'all work has run')
     assert.deepEqual(seenBy('p2'), [ROWS, ROWS, ROWS])
-    await waitFor('the run has continued', () => seen.has('r1 running workflow'))
+    await eventually(() => seen.has('r1 running workflow'), 'the run has continued')
     assert.equal(seen.get('r1 running workflow'), ROWS)
     busy.step.resolve()
     assert.deepEqual(await citus.query('select id from hf_bank.job where failures > 0'), [])
@@ -178,7 +178,7 @@ test('nothing runs before its rows are visible', async (t) => {
     await app.post('/pay', { id: 'p4' })
     assert.equal((await app.post('/pay', { id: 'p4' })).error, undefined)
     assert.equal(await visible('p4'), 0)
-    await waitFor('all work has run', () => !seenBy('p4').includes(undefined))
+    await eventually(() => !seenBy('p4').includes(undefined), 'all work has run')
     assert.ok(seenBy('p4').every((rows = ROWS) => rows < ROWS))
   })
 })

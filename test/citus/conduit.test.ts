@@ -11,7 +11,7 @@ import { feedService } from '../../examples/conduit/feed/service.ts'
 import { conduit } from '../../examples/conduit/system.ts'
 import { startCitus } from '../support/citus-cluster.ts'
 import { writeMigrations } from '../support/citus-services.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 
 const DISTRIBUTE = `
   alter table entries drop constraint entries_pkey;
@@ -61,9 +61,9 @@ test("Conduit's feed follows its authors on Citus", async () => {
   for (const [index, name] of ['ada', 'ben', 'cy', 'di'].entries()) {
     const author = await register(name)
     await send(reader, `POST /profiles/${name}/follow`)
-    await waitFor('the follow has arrived', async () => {
+    await eventually(async () => {
       return (await citus.query('select author_id from follows')).length > index
-    })
+    }, 'the follow has arrived')
     const article = { title: `By ${name}`, description: 'Notes', body: 'Text' }
     const { slug } = (await send(author, 'POST /articles', { article })).article
     assert.deepEqual((await live.next()).value?.data, { slug })
@@ -72,7 +72,7 @@ test("Conduit's feed follows its authors on Citus", async () => {
   await live.return(undefined)
   await send(reader, 'DELETE /profiles/ada/follow')
 
-  await waitFor('the feed has dropped an author', hasArticles(3))
+  await eventually(hasArticles(3), 'the feed has dropped an author')
   const tables = await citus.query(
     "select from citus_tables where citus_table_type = 'distributed'",
   )

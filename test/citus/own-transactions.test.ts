@@ -18,7 +18,7 @@ import { Client } from 'pg'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'
 import { start, writeMigrations } from '../support/citus-services.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { removeTwoPhaseCommit } from './protections.ts'
 import { holdfast } from '../support/holdfast.ts'
 
@@ -87,7 +87,7 @@ test("the application's own transactions are atomic", async (t) => {
         const fault = citus.inject({ at: ANY_COMMIT, loses: 'request' })
         await transact(() => pay(id).then<unknown>(write))
         await fault
-        await waitFor('the work has run', () => seen.has(id))
+        await eventually(() => seen.has(id), 'the work has run')
         assert.equal(seen.get(id), 1)
       },
     )

@@ -24,7 +24,7 @@ import { readEvents } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'
 import { writeMigrations } from '../support/citus-services.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 
 const Name = z.object({ name: z.string() })
 const route = (path: string) => ({ input: Name, http: { route: `POST /${path}` } }) as const
@@ -172,14 +172,15 @@ test('no reader gets ahead of the workers', async (t) => {
         post('run-in-command', 'r1'),
         post('wait', 'r1'),
       ])
-    await waitFor('both have started', () => gate.waiting === 2)
+    await eventually(() => gate.waiting === 2, 'both have started')
     await whileBlocked(async () => {
       gate.opened.resolve()
       await pause(1_000)
       assert.deepEqual(await ask(), [...Array(4).fill('HF_DB_UNREACHABLE'), 'HF_CALL_FAILED'])
     })
-    await waitFor('both are reported', async () =>
-      (await ask()).every((each) => each === 'completed'),
+    await eventually(
+      async () => (await ask()).every((each) => each === 'completed'),
+      'both are reported',
     )
   })
 
@@ -202,7 +203,7 @@ test('no reader gets ahead of the workers', async (t) => {
         for (const name of ['0', '1']) await post('order', name)
         await pause(6_000)
       })
-      await waitFor('both are handled', () => found.subscriber.length === 2)
+      await eventually(() => found.subscriber.length === 2, 'both are handled')
       assert.deepEqual(found.subscriber, [0, 1])
     },
   )
@@ -212,7 +213,7 @@ test('no reader gets ahead of the workers', async (t) => {
       found.isLeading = true
       await pause(4_000)
     })
-    await waitFor('three rounds have run', () => found.leader.length >= 3)
+    await eventually(() => found.leader.length >= 3, 'three rounds have run')
     assert.deepEqual(found.leader.slice(0, 3), [0, 1, 2])
   })
 })

@@ -11,6 +11,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { eventually } from '../support/eventually.ts'
 import { ChargeLog } from '../support/provider/charge-log.ts'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { toEnvName } from '../../packages/holdfast/src/host/index.ts'
@@ -21,7 +22,7 @@ import { createNetwork, DATA_DIRECTORY, Host } from './host.ts'
 import type { Options } from './options.ts'
 import { etcdUrl, listMembers, rebuildNode, startEtcd, startPatroni } from './patroni.ts'
 import { PrimaryMonitor, query } from './primary-monitor.ts'
-import { becomesTrue, log, waitUntil } from './wait.ts'
+import { becomesTrue, log } from './wait.ts'
 
 /** The public port of every application host, and the provider's port. */
 export const PORT = 4_000
@@ -109,7 +110,7 @@ export class Cluster {
       PROVIDER_CHARGE_LOG: CHARGE_LOG,
     })
     const certificates = await ensureCertificates(DATA_DIRECTORY, ALL_SERVICES)
-    await waitUntil('there is a primary', () => this.monitor.promotions.length > 0)
+    await eventually(() => this.monitor.promotions.length > 0, 'there is a primary')
     // The combined system creates a role for its tenants, and reads the state of its replicas.
     await this.#create(
       'pg_roles where rolname',
@@ -131,15 +132,15 @@ export class Cluster {
         log(`${node.name} does not follow the primary, so it is rebuilt`)
         await rebuildNode(node)
       }
-      await waitUntil('both standbys replicate', () => this.#isReplicating())
+      await eventually(() => this.#isReplicating(), 'both standbys replicate')
     }
     for (const { name, address } of this.applications) {
-      await waitUntil(`${name} is ready`, async () => {
+      await eventually(async () => {
         const signal = AbortSignal.timeout(5_000)
         const response = await fetch(`http://${address}:${PORT}/readyz`, { signal })
         await response.arrayBuffer()
         return response.ok
-      })
+      }, `${name} is ready`)
     }
   }
 
@@ -168,12 +169,12 @@ export class Cluster {
 
   /** Retries, because a loaded machine can have a failover even now. */
   async #create(catalog: string, name: string, statement: string): Promise<void> {
-    await waitUntil(`${name} exists`, async () => {
+    await eventually(async () => {
       const { primary } = this.monitor
       const found = await query(primary, 'postgres', `select from ${catalog} = $1`, [name])
       if (found.length === 0) await query(primary, 'postgres', statement)
       return true
-    })
+    }, `${name} exists`)
   }
 
   async #listStreaming(): Promise<ReadonlyMap<unknown, unknown>> {

@@ -10,11 +10,12 @@ import {
   type Exchange,
 } from '../combined/clients.ts'
 import { runGroups, type Tenant } from '../combined/tenants.ts'
+import { eventually } from '../support/eventually.ts'
 import { type Cluster, COMBINED_DATABASES, PORT } from './cluster.ts'
 import type { History } from './history.ts'
 import type { Host } from './host.ts'
 import { query } from './primary-monitor.ts'
-import { nowMs, waitUntil } from './wait.ts'
+import { nowMs } from './wait.ts'
 
 const PAUSE_MS = 300
 
@@ -67,7 +68,7 @@ export class CombinedLoad implements Databases {
       this.#history
         .since('combined', sinceMs)
         .some(({ id, outcome }) => id === 'GET /balance' && outcome === 'ok')
-    await waitUntil('a tenant completes a round', () => this.#failure !== undefined || hasRead())
+    await eventually(() => this.#failure !== undefined || hasRead(), 'a tenant completes a round')
     assert.ifError(this.#failure)
   }
 

@@ -8,13 +8,14 @@
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { operate } from '../combined/clients.ts'
+import { eventually } from '../support/eventually.ts'
 import { type Cluster, COMBINED_DATABASES } from './cluster.ts'
 import type { CombinedLoad } from './combined-load.ts'
 import type { Host } from './host.ts'
 import type { Options } from './options.ts'
 import { connect, query } from './primary-monitor.ts'
 import { Choices } from './random.ts'
-import { becomesTrue, log, waitUntil } from './wait.ts'
+import { becomesTrue, log } from './wait.ts'
 
 const KINDS = ['move', 'rebuild', 'job', 'replica'] as const
 
@@ -81,19 +82,19 @@ export class CombinedOperator {
 
   /** Resumes an interrupted move, and waits until all projections are live. */
   async finishWork(): Promise<void> {
-    await waitUntil("the operator's command has ended", () => !this.#isCommandRunning)
-    await waitUntil('no move is unfinished', async () => {
+    await eventually(() => !this.#isCommandRunning, "the operator's command has ended")
+    await eventually(async () => {
       const [move] = await this.#readDirectory(`select id from ${UNFINISHED_MOVES}`)
       if (move !== undefined) await this.#run(['shards', 'resume', String(move['id'])])
       return move === undefined
-    })
-    await waitUntil('the standbys have no slots', () => this.#dropSlotsOfStandbys())
-    await waitUntil('all projections are live', async () => {
+    }, 'no move is unfinished')
+    await eventually(() => this.#dropSlotsOfStandbys(), 'the standbys have no slots')
+    await eventually(async () => {
       const rows = await this.#load.read('wallets', `select state from ${REBUILDS}`)
       // Instances continue a build by themselves, but only the command clears the old rows.
       if (rows.some(({ state }) => state === 'clearing')) await this.#run(REBUILD_COMMAND)
       return rows.length === 0
-    })
+    }, 'all projections are live')
   }
 
   /** A former primary keeps its slots unless it was rewound, and the mover can no longer reach it. */
@@ -140,8 +141,10 @@ export class CombinedOperator {
     const { standbys } = this.#cluster
     this.#readsBefore.clear()
     for (const node of standbys) this.#readsBefore.set(node, await this.#countReads(node))
-    await waitUntil('a replica serves reads', async () =>
-      (await Promise.all(standbys.map((node) => this.#hasServedReads(node)))).includes(true),
+    await eventually(
+      async () =>
+        (await Promise.all(standbys.map((node) => this.#hasServedReads(node)))).includes(true),
+      'a replica serves reads',
     )
   }
 

@@ -8,6 +8,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { eventually } from '../support/eventually.ts'
 import { Judge, RECORDERS, type Violation } from './checks.ts'
 import { Cluster } from './cluster.ts'
 import { CombinedLoad } from './combined-load.ts'
@@ -19,7 +20,7 @@ import { query } from './primary-monitor.ts'
 import { Choices } from './random.ts'
 import { OUTPUT_FILES, writeReport } from './report.ts'
 import { isDone, scheduleSteps, type Step } from './schedule.ts'
-import { becomesTrue, log, nowMs, waitUntil } from './wait.ts'
+import { becomesTrue, log, nowMs } from './wait.ts'
 import { Workload } from './workload.ts'
 
 const FAILOVER_MS_MAX = 75_000
@@ -56,7 +57,7 @@ class Run {
       workload.stop()
       if (this.violations.length > 0) return
       log('waiting until all work has finished')
-      await waitUntil('every request has a known outcome', () => workload.pending.size === 0)
+      await eventually(() => workload.pending.size === 0, 'every request has a known outcome')
       await this.#combined.stop()
       await this.#settle()
     } catch (error) {
@@ -123,19 +124,20 @@ class Run {
     const { front, bank, monitor } = this.#cluster
     const waitForRow = async (service: string, from: string): Promise<void> => {
       let first: unknown
-      await waitUntil(`${service} has a new row in ${from}`, async () => {
+      await eventually(async () => {
         const [row] = await query(monitor.primary, service, `select count(*) from ${from}`)
         first ??= row?.['count']
         return row?.['count'] !== first
-      })
+      }, `${service} has a new row in ${from}`)
     }
     const waitForAcknowledgment = (operation: 'transfer' | 'order' | 'restock'): Promise<void> =>
-      waitUntil(`another ${operation} is acknowledged`, () =>
-        this.history.since(operation, sinceMs).some(({ outcome }) => outcome === 'ok'),
+      eventually(
+        () => this.history.since(operation, sinceMs).some(({ outcome }) => outcome === 'ok'),
+        `another ${operation} is acknowledged`,
       )
     await Promise.all([
       this.#combined.waitForProgress(),
-      waitUntil('every instance writes', () => this.#haveAppended([...front, ...bank], sinceMs)),
+      eventually(() => this.#haveAppended([...front, ...bank], sinceMs), 'every instance writes'),
       ...(['transfer', 'order', 'restock'] as const).map(waitForAcknowledgment),
       ...RECORDERS.map((name) => waitForRow(name, 'line')),
       // A sale needs the whole checkout workflow, and then an event.
@@ -144,14 +146,14 @@ class Run {
   }
 
   async #checkRunning(): Promise<void> {
-    await waitUntil('the primary can be read', async () => {
+    await eventually(async () => {
       const { failovers } = this.#cluster
       const violations = await this.judge.checkRunning()
       // A former primary lacks the writes that its successor has acknowledged.
       if (failovers !== this.#cluster.failovers) return false
       this.violations.push(...violations)
       return true
-    })
+    }, 'the primary can be read')
   }
 
   async #settle(): Promise<void> {

@@ -6,13 +6,14 @@
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { eventually } from '../support/eventually.ts'
 import type { Cluster } from './cluster.ts'
 import type { FaultRecord, History } from './history.ts'
 import { DATA_DIRECTORY, type Host } from './host.ts'
 import { requestSwitchover } from './patroni.ts'
 import { query } from './primary-monitor.ts'
 import type { Choices } from './random.ts'
-import { becomesTrue, nowMs, waitUntil } from './wait.ts'
+import { becomesTrue, nowMs } from './wait.ts'
 
 /** What a fault can use. */
 export interface FaultContext {
@@ -36,14 +37,14 @@ const FAILOVER_FAULTS = {
     const { primary } = cluster.monitor
     const cut = partition([primary], cluster.standbys)
     const cutMs = nowMs()
-    await waitUntil('clients have written to the primary', () => {
+    await eventually(() => {
       const appends = history.since('append', cutMs)
       // With a quorum, nothing can be acknowledged now.
       const counted = appends.filter(
         (each) => each.outcome === 'ok' || cluster.replication === 'quorum',
       )
       return counted.length >= 16
-    })
+    }, 'clients have written to the primary')
     const killed = await kill(primary)
     // The cut stays, because the kernel would still deliver what the killed server had sent.
     return { ...killed, remove: () => [cut, killed].forEach((each) => each.remove()) }
@@ -156,9 +157,9 @@ async function skew(
   readClock: () => number | Promise<number>,
 ): Promise<ActiveFault> {
   host.setClockOffset(seconds)
-  await waitUntil(
-    `the clock of ${host.name} is off by ${seconds} s`,
+  await eventually(
     async () => Math.abs((await readClock()) - Date.now() - seconds * 1_000) < 3_000,
+    `the clock of ${host.name} is off by ${seconds} s`,
   )
   return { class: 'clock skew', hosts: [host], remove: () => host.setClockOffset(0) }
 }
@@ -168,7 +169,7 @@ async function pauseLeader(cluster: Cluster, system: 'market' | 'bank'): Promise
   const hosts = system === 'market' ? cluster.front : cluster.bank
   const file = join(DATA_DIRECTORY, `pause-${system}`)
   writeFileSync(file, '')
-  await waitUntil('the leader has stopped', () => hosts.some(({ isPaused }) => isPaused))
+  await eventually(() => hosts.some(({ isPaused }) => isPaused), 'the leader has stopped')
   rmSync(file, { force: true })
   const paused = hosts.filter(({ isPaused }) => isPaused)
   // The stopped process may hold a lock that delays the takeover, so this is not required.

@@ -5,8 +5,8 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { eventually } from '../support/eventually.ts'
 import { findFaketime, PATH } from './programs.ts'
-import { waitUntil } from './wait.ts'
 
 /** Holds all data. It is in memory and visible only to the test. */
 export const DATA_DIRECTORY = '/run/cluster'
@@ -109,7 +109,7 @@ export class Host {
     this.#isDown = true
     // Stop them first, so that none reacts to the end of another.
     this.signal('SIGSTOP')
-    await waitUntil(`the processes of ${this.name} have ended`, () => this.signal('SIGKILL') === 0)
+    await eventually(() => this.signal('SIGKILL') === 0, `the processes of ${this.name} have ended`)
   }
 
   /** Sends a signal to every process of the host, and returns their number. */

@@ -31,9 +31,3 @@ export async function becomesTrue(
   }
   return false
 }
-
-/** Like `becomesTrue`, but throws after three minutes. */
-export async function waitUntil(description: string, condition: Condition): Promise<void> {
-  if (!(await becomesTrue(condition, 180_000)))
-    throw new Error(`timed out waiting until ${description}`)
-}

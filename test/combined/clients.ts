@@ -8,13 +8,8 @@ import { assertNothingLostOrLeaked, type ReadRows } from './checks.ts'
 import { combined } from './system.ts'
 import type { Driver, Request, Response, Tenant } from './tenants.ts'
 
-const PATIENCE_MS = 120_000
-
 /** The pause before each request of a chaos test. Each round adds hostile work, which is retried until the end. */
 export const PAUSE_MS: number = byLevel({ push: 100, full: 0 })
-
-/** Each check of all tables opens about twenty connections. */
-export const SETTLED_POLL_MS = 2_000
 
 /** Longer than the deadline of a public request, so that a running server always responds first. */
 const REQUEST_TIMEOUT_MS = 7_000
@@ -77,22 +72,6 @@ async function send(origin: string, { method, path, headers, body }: Request): P
     status: response.status,
     headers: Object.fromEntries(response.headers),
     text: await response.text(),
-  }
-}
-
-/** Repeats a check until it passes, and throws its last error if it never does. */
-export async function eventually(
-  check: () => Promise<void> | void,
-  intervalMs = 200,
-): Promise<void> {
-  const deadlineMs = performance.now() + PATIENCE_MS
-  for (;;) {
-    try {
-      return await check()
-    } catch (error) {
-      if (performance.now() > deadlineMs) throw error
-      await sleep(intervalMs)
-    }
   }
 }
 

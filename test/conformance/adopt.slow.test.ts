@@ -15,6 +15,7 @@ import { shippingWithWrappedFetch } from '../../examples/adopt/with-wrapped-fetc
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
 import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** A request that takes this long has hung, even on a loaded machine. */
 const CLIENT_TIMEOUT_MS = 30_000
@@ -61,12 +62,6 @@ async function withShop(
   if ('close' in shipping && typeof shipping.close === 'function') await shipping.close()
 }
 
-/** Polls until the condition holds, and fails after `CLIENT_TIMEOUT_MS`. */
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  const timeout = AbortSignal.timeout(CLIENT_TIMEOUT_MS)
-  while (!(await condition())) await sleep(10, undefined, { signal: timeout })
-}
-
 const page = '/shipping/10115?grams=500'
 const parcel = { postcode: '10115', grams: 500 }
 const guess = [200, '{"cents":990,"isEstimate":true}']
@@ -79,7 +74,7 @@ for (const name of Object.keys(frameworks)) {
         { mode: 'unresponsive', createShipping: shippingWithFetch },
         async ({ carrier, request, abort }) => {
           const pages = Array.from({ length: CUSTOMERS }, async () => request(page))
-          await until(() => carrier.inFlight.peak >= CUSTOMERS)
+          await eventually(() => carrier.inFlight.peak >= CUSTOMERS)
           await sleep(BLOCKED_MS)
           abort()
           assert.deepEqual(
@@ -176,7 +171,7 @@ for (const name of Object.keys(frameworks)) {
           assert.equal(carrier.inFlight.peak, 0)
           // On a loaded machine, a quote can miss its deadline and fall back to the estimate.
           let quote: unknown
-          await until(async () => {
+          await eventually(async () => {
             quote = await request(page)
             return !isDeepStrictEqual(quote, guess)
           })

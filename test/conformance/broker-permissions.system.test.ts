@@ -8,8 +8,8 @@ import { generateRedisPermissions } from 'holdfast/internal'
 import { serve, type TelemetryEvent } from 'holdfast/node'
 import { RedisConnection } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { accessSystem, cloudEvent } from '../support/access-system.ts'
-import { waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { RedisServer } from '../support/redis-server.ts'
 
 const USERS = ['orders', 'payments', 'ledger', 'billing']
@@ -48,13 +48,13 @@ async function startShop(url: string): Promise<Shop> {
   return {
     telemetry,
     async placeOrder() {
-      await waitUntil(
-        'the order is placed',
+      await eventually(
         async () => (await fetch(`${running.origin}/orders`, request)).ok,
+        'the order is placed',
       )
-      await waitUntil(
-        'its events arrive',
+      await eventually(
         () => count('event.consumed') >= 2 && count('event.delivered') === 2,
+        'its events arrive',
       )
     },
     [Symbol.asyncDispose]: () => running.drain(),
@@ -62,8 +62,9 @@ async function startShop(url: string): Promise<Shop> {
 }
 
 async function assertForgeryIsDiscarded({ telemetry }: Shop): Promise<void> {
-  await waitUntil('the forged event is reported', () =>
-    telemetry.some((each) => each.type === 'error' && each.code === 'HF_CALLER_DENIED'),
+  await eventually(
+    () => telemetry.some((each) => each.type === 'error' && each.code === 'HF_CALLER_DENIED'),
+    'the forged event is reported',
   )
   assert.ok(!telemetry.some((each) => 'id' in each && each.id === 'forged'))
 }

@@ -16,8 +16,8 @@ import {
   createMessage,
   Rig,
   type RigOptions,
-  waitUntil,
 } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 
 /** A broker to test, with the subscription options to test it with. */
 export interface BrokerUnderTest {
@@ -71,11 +71,11 @@ export function defineBrokerSuite({
       await withFixture({}, async (rig) => {
         await rig.emit('placed', buildSteps(40))
 
-        await waitUntil('all events are consumed', async () => (await rig.count()) >= 120)
-        await waitUntil('the outbox is empty', async () => (await rig.countUnsent()) === 0)
-        await waitUntil(
-          'the broker is empty',
+        await eventually(async () => (await rig.count()) >= 120, 'all events are consumed')
+        await eventually(async () => (await rig.countUnsent()) === 0, 'the outbox is empty')
+        await eventually(
           async () => (await rig.testBroker.countStored()) === 0,
+          'the broker is empty',
         )
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(40), b: upTo(40), c: upTo(40) })
       })
@@ -93,9 +93,9 @@ export function defineBrokerSuite({
         await locked.promise
         try {
           await rig.emit('placed', [{ key: 'a', n: 1 }])
-          await waitUntil(
-            'the handler is blocked on the lock',
+          await eventually(
             async () => (await database.query(WAITING_LOCKS_SQL)).rows.length > 0,
+            'the handler is blocked on the lock',
           )
 
           // An event moves in this order, so it cannot pass between two of the counts.
@@ -106,7 +106,7 @@ export function defineBrokerSuite({
           await lockHolder
         }
 
-        await waitUntil('the event is consumed', async () => (await rig.seen()).length === 1)
+        await eventually(async () => (await rig.seen()).length === 1, 'the event is consumed')
       })
     })
 
@@ -124,7 +124,7 @@ export function defineBrokerSuite({
         )
         await broker.deliver('inventory', createMessage(3, 'a'), 5_000)
 
-        await waitUntil('the last event is consumed', async () => (await rig.seen()).length >= 3)
+        await eventually(async () => (await rig.seen()).length >= 3, 'the last event is consumed')
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
         await broker.receiver?.close()
       })
@@ -155,10 +155,10 @@ export function defineBrokerSuite({
       await withFixture({ consume }, async (rig) => {
         await rig.emit('placed', buildSteps(2))
 
-        await waitUntil('all events are consumed', async () => {
+        await eventually(async () => {
           await rig.retryNow()
           return (await rig.seen()).length >= 6
-        })
+        }, 'all events are consumed')
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2], b: [1, 2], c: [1, 2] })
       })
     })
@@ -170,11 +170,14 @@ export function defineBrokerSuite({
       }
       await withFixture({ consume, retry: ['10ms'] }, async (rig) => {
         await rig.emit('placed', buildSteps(3))
-        await waitUntil(
-          'the message is dead-lettered',
+        await eventually(
           async () => (await rig.deadLetters()).length === 1,
+          'the message is dead-lettered',
         )
-        await waitUntil('the other events are consumed', async () => (await rig.seen()).length >= 7)
+        await eventually(
+          async () => (await rig.seen()).length >= 7,
+          'the other events are consumed',
+        )
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(3), b: [1], c: upTo(3) })
 
         isPoison = false
@@ -182,7 +185,7 @@ export function defineBrokerSuite({
         assert.ok(dead)
         await redrive(dead.database, { id: dead.id }, { by: 'test', reason: 'repaired' })
 
-        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 9)
+        await eventually(async () => (await rig.seen()).length >= 9, 'all events are consumed')
         assert.deepEqual(byKey(await rig.seen())['b'], upTo(3))
       })
     })
@@ -202,7 +205,7 @@ export function defineBrokerSuite({
         )
         await sender.deliver('inventory', createMessage(2, 'a'), 5_000)
 
-        await waitUntil('the next event is consumed', async () => (await rig.count()) === 1)
+        await eventually(async () => (await rig.count()) === 1, 'the next event is consumed')
         await sender.receiver?.close()
       })
     })
@@ -214,7 +217,7 @@ export function defineBrokerSuite({
         await rig.emit('placed', buildSteps(200).slice(300))
         await interrupted
 
-        await waitUntil('all events are consumed', async () => (await rig.count()) >= 600)
+        await eventually(async () => (await rig.count()) >= 600, 'all events are consumed')
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(200), b: upTo(200), c: upTo(200) })
         assert.deepEqual(await rig.deadLetters(), [])
       })
@@ -228,26 +231,26 @@ export function defineBrokerSuite({
             (each) => each.type === 'event.delivery_failed' && each.edge === EDGE,
           )
         let count = 0
-        await waitUntil('the broker rejects new messages', async () => {
+        await eventually(async () => {
           count += 1
           await rig.emit(
             'placed',
             KEYS.map((key) => ({ key, n: count })),
           )
           return hasSizeLimit ? isRejected() : count > STORED_MESSAGES_MAX
-        })
+        }, 'the broker rejects new messages')
         if (hasSizeLimit) {
           assert.ok((await rig.testBroker.countStored()) <= STORED_MESSAGES_MAX)
           assert.ok((await rig.countUnsent()) > 0)
         } else
-          await waitUntil(
-            'the broker stores events',
+          await eventually(
             async () => (await rig.testBroker.countStored()) > 0,
+            'the broker stores events',
           )
 
         await rig.startConsumer()
 
-        await waitUntil('all events are consumed', async () => (await rig.count()) >= 3 * count)
+        await eventually(async () => (await rig.count()) >= 3 * count, 'all events are consumed')
         assert.deepEqual(byKey(await rig.seen()), {
           a: upTo(count),
           b: upTo(count),

@@ -19,7 +19,7 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 
 const till = contract('till', {
@@ -60,7 +60,7 @@ test('a draining instance refuses new connections while it completes in-flight r
       () => false,
       () => true,
     )
-  await waitUntil('new connections are refused', isRefused, 10_000)
+  await eventually(isRefused, 'new connections are refused')
 
   assert.ok(!isDrained)
   paid.resolve()

@@ -14,7 +14,7 @@ import { httpPush, createRelay } from '../../packages/holdfast/src/events/index.
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../support/databases.ts'
 import { emitSteps, eventDatabase, eventSystem, createTestContext } from '../support/event-world.ts'
-import { waitUntil } from '../support/broker-rig.ts'
+import { eventually } from '../support/eventually.ts'
 
 interface ReceivedCloudEvent {
   readonly attributes: Readonly<Record<string, string>>
@@ -81,7 +81,7 @@ test('a plain HTTP server can parse each event according to the specification, i
   try {
     relay.start()
     await emitSteps(serviceContext, 'placed', steps)
-    await waitUntil('all events are received', () => received.length === steps.length)
+    await eventually(() => received.length === steps.length, 'all events are received')
   } finally {
     await relay.stop()
     await network.close()

@@ -11,7 +11,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 
 /** Runs a function outside the transaction from which it is called. */
@@ -25,10 +25,10 @@ const cluster = await startCluster()
 after(() => cluster[Symbol.asyncDispose]())
 const { primary, standby } = cluster
 await queryOnce(primary.url, 'create table item (id int)')
-await waitFor('the standby has the table', async () => {
+await eventually(async () => {
   const rows = await queryOnce(standby.url, `select where to_regclass('item') is not null`)
   return rows.length > 0
-})
+}, 'the standby has the table')
 
 /** A pool behind an address that can move to another server, as a DNS name or a virtual IP does. */
 async function openBehindAddress(url: string) {
@@ -87,7 +87,7 @@ test('F1: a slow statement on the current primary is not interrupted', TEST, asy
   const { waiting } = await holder.database.transaction(LONG, async (tx) => {
     await tx.query(lock)
     const slow = outside(() => pool.database.query(lock, [], LONG))
-    await waitFor('two probes have connected', () => pool.state.accepted >= 3)
+    await eventually(() => pool.state.accepted >= 3, 'two probes have connected')
     return { waiting: slow }
   })
 
@@ -107,7 +107,7 @@ test('a connection attempt that hangs is repeated when the server is back', TEST
   await using pool = await openBehindAddress(primary.url)
   pool.hang()
   const outcome = write(pool.database)
-  await waitFor('the attempt hangs', () => pool.state.accepted > 0)
+  await eventually(() => pool.state.accepted > 0, 'the attempt hangs')
 
   pool.state.target = primary.url
 

@@ -12,6 +12,7 @@ import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import { contract, edge, query, unchecked } from '../../packages/holdfast/src/model/index.ts'
 import type { Listener } from '../../packages/holdfast/src/base/world/index.ts'
+import { eventually } from '../support/eventually.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST, startRawServer } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
@@ -148,8 +149,7 @@ suite('a service with hostile callers', () => {
         }),
       ),
     )
-    for (let attempt = 0; attempt < 50 && shop.inFlight() > 0; attempt += 1) await sleep(20)
-    assert.equal(shop.inFlight(), 0)
+    await eventually(() => shop.inFlight() === 0)
   })
 })
 

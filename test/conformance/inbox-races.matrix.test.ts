@@ -25,7 +25,7 @@ import {
   eventSystem,
   manualWorld,
 } from '../support/event-world.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 
 type Handler = (tx: Transaction) => Promise<HandlerResult>
 
@@ -100,7 +100,7 @@ async function openRig(isolation: TransactionIsolation) {
     },
     /** Waits until this many requests wait, and checks that none of them has a connection. */
     async untilWaiting(count: number): Promise<void> {
-      await waitFor(`${count} requests wait`, () => waiting.size === count)
+      await eventually(() => waiting.size === count, `${count} requests wait`)
       const { rows } = await database.query(OPEN_TRANSACTIONS)
       assert.ok(rows.length <= 1, 'only the holder of the key is in a transaction')
     },

@@ -11,9 +11,9 @@ import { EtcdClient, fieldOf } from '../../packages/holdfast/src/adapters/etcd/c
 import { EtcdLeaseStore } from '../../packages/holdfast/src/adapters/etcd/lease-store.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { startEtcd } from '../support/etcd-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { startCandidate, write } from '../support/leaders/rig.ts'
 import { createBooks } from '../support/leaders/system.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { type LeaseStoreSubject, testLeaseStore, TTL_MS } from './lease-store-suite.ts'
 
 const cluster = await startEtcd(1)
@@ -122,9 +122,9 @@ describe('leases on etcd', () => {
     const running = await serve(createBooks(), { environment })
 
     try {
-      await waitFor(
-        'the key exists',
+      await eventually(
         async () => fieldOf(await cluster.call('kv/range', { key }), 'kvs') !== undefined,
+        'the key exists',
       )
     } finally {
       await running.drain()

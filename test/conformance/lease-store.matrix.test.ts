@@ -13,6 +13,7 @@ import {
 } from '../../packages/holdfast/src/db/leases/index.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld } from '../support/event-world.ts'
+import { eventually } from '../support/eventually.ts'
 import { testLeaseStore, TTL_MS } from './lease-store-suite.ts'
 
 for (const engine of engines) {
@@ -147,11 +148,8 @@ for (const engine of engines) {
     })
 
     async function waitForBlockedLocks(count: number): Promise<void> {
-      for (let polls = 0; polls < 2_000; polls += 1) {
-        const { rows } = await database.query('select 1 from pg_locks where not granted')
-        if (rows.length >= count) return
-      }
-      assert.fail(`fewer than ${count} lock requests are waiting`)
+      const waiters = 'select 1 from pg_locks where not granted'
+      await eventually(async () => (await database.query(waiters)).rowCount >= count)
     }
   })
 }

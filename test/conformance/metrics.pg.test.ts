@@ -10,8 +10,8 @@ import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
 import { type RunningSystem, serve } from 'holdfast/node'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { notebook } from '../core/metrics/notes.ts'
 
 const NOTES = 'holdfast_system="notebook",holdfast_service="notes"'
@@ -50,11 +50,11 @@ async function scrape(port: number): Promise<ReadonlyMap<string, number>> {
 
 async function scrapeWhile(port: number, isUp: 0 | 1): Promise<ReadonlyMap<string, number>> {
   let found = await scrape(port)
-  await waitFor(`holdfast_database_up is ${isUp}`, async () => {
+  await eventually(async () => {
     found = await scrape(port)
     const archive = found.get(`holdfast_database_up{${NOTES.replace('"notes"', '"archive"')}}`)
     return found.get(`holdfast_database_up{${NOTES}}`) === isUp && archive === 1
-  })
+  }, `holdfast_database_up is ${isUp}`)
   return found
 }
 
@@ -102,11 +102,11 @@ test('a scrape has the documented process metrics, and shows a blocked event loo
   const { user, system } = process.cpuUsage()
   assert.ok(cpuSeconds > 0 && cpuSeconds <= (user + system) / 1e6)
   assert.ok((found.get('process_resident_memory_bytes') ?? 0) > 1e7)
-  await waitFor('the lag is reported', async () => {
+  await eventually(async () => {
     await setTimeout(50)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
     return ((await scrape(port)).get('nodejs_eventloop_lag_max_seconds') ?? 0) >= 0.25
-  })
+  }, 'the lag is reported')
 })
 
 test('only the metrics port serves /metrics, and it serves nothing else', async () => {

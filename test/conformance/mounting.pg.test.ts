@@ -32,7 +32,7 @@ import { startHono } from '../../examples/mount/hono.ts'
 import { startNest } from '../../examples/mount/nestjs.ts'
 import { createShop, shop } from '../../examples/mount/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 
 const SECRET = 'a-secret-of-sixteen-bytes'
 const ADA = { cookie: 'session=ada-session' }
@@ -392,7 +392,7 @@ test("the services serve until the application's requests have ended, and no con
   await entered.promise
 
   const drained = mounted.drain(server)
-  await waitFor('the server stops listening', () => !server.listening)
+  await eventually(() => !server.listening, 'the server stops listening')
   released.resolve()
 
   assert.equal(await inFlight, 200)

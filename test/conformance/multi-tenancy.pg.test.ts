@@ -19,6 +19,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { notesSystem } from '../core/auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 
 interface Running {
   readonly environment: Readonly<Record<string, string>>
@@ -62,10 +63,6 @@ async function start(t: TestContext, system = notesSystem()): Promise<Running> {
   return { environment, database, send }
 }
 
-async function until(isDone: () => Promise<boolean>): Promise<void> {
-  while (!(await isDone())) await sleep(50)
-}
-
 const lengthOf = ([, rows]: [number, unknown]): number => (Array.isArray(rows) ? rows.length : -1)
 
 test(
@@ -79,7 +76,7 @@ test(
       ['a', 'b', "c'; --"].map(async (tenant) => {
         await Promise.all(ids.map(async (id) => send(tenant, '/notes', { id })))
         assert.equal((await send(tenant, '/notes', { id: 'reserved' }))[0], 422)
-        await until(async () => lengthOf(await send(tenant, '/history')) >= ids.length)
+        await eventually(async () => lengthOf(await send(tenant, '/history')) >= ids.length)
         const expected = [200, ids.map((id) => ({ id, author: 'ada', tenant }))]
         assert.deepEqual(await send(tenant, '/notes'), expected)
         assert.deepEqual(await send(tenant, '/history'), expected)
@@ -98,12 +95,12 @@ test('a dead letter keeps its principal when it is redriven', { timeout: 120_000
   await send('a', '/notes', { id: 'n1' })
   // Skip the remaining attempts, which would take hours.
   const exhaust = `update hf.waiting_event set status = 'parked' where status = 'scheduled'`
-  await until(async () => (await database.query(exhaust)).rowCount === 1)
+  await eventually(async () => (await database.query(exhaust)).rowCount === 1)
 
   isBroken = false
   await redrive(database)
 
-  await until(async () => lengthOf(await send('a', '/history')) === 1)
+  await eventually(async () => lengthOf(await send('a', '/history')) === 1)
   assert.deepEqual(await send('a', '/history'), [200, [{ id: 'n1', author: 'ada', tenant: 'a' }]])
 })
 

@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createCa, eventually, type IssuedCertificate, issueFor } from '../support/test-pki.ts'
+import { eventually } from '../support/eventually.ts'
+import { createCa, type IssuedCertificate, issueFor } from '../support/test-pki.ts'
 import { ask, askOn, TlsRig, type TlsService } from '../support/tls-rig.ts'
 
 const [oldCa, newCa] = [await createCa(), await createCa()]
@@ -24,7 +25,7 @@ async function startSlowRequests(client: TlsService, server: TlsService) {
         /timeout/.test(error.message) ? 'timeout' : error.code,
     ),
   )
-  await eventually('both requests have arrived', () => server.callers.length === 2)
+  await eventually(() => server.callers.length === 2, 'both requests have arrived')
   return { outcomes: Promise.all(outcomes) }
 }
 
@@ -70,9 +71,9 @@ describe('certificate rotation', { concurrency: true }, () => {
       cas: IssuedCertificate[],
     ) => {
       rig.volumes.write(service === orders ? 'orders' : 'payments', pair, cas)
-      await eventually('it is in use', async () => rig.presents(service, pair, pair))
+      await eventually(async () => rig.presents(service, pair, pair), 'it is in use')
       const { responses } = load.state
-      await eventually('calls went through', () => load.state.responses > responses + 100)
+      await eventually(() => load.state.responses > responses + 100, 'calls went through')
     }
 
     // One side at a time, so that the server closes connections while the client keeps sending.
@@ -102,7 +103,7 @@ describe('certificate rotation', { concurrency: true }, () => {
     for (const [name, service] of Object.entries({ orders, payments })) {
       const pair = await issueFor(name, oldCa)
       rig.volumes.write(name, pair, [oldCa])
-      await eventually('it is in use', async () => rig.presents(service, pair, pair))
+      await eventually(async () => rig.presents(service, pair, pair), 'it is in use')
     }
     rig.slow.resolve()
 
@@ -146,13 +147,13 @@ describe('certificate rotation', { concurrency: true }, () => {
 
     for (const [file, text, alert] of damage) {
       writeFileSync(file, text)
-      await eventually(String(alert), () => payments.alerts.some((each) => alert.test(each)))
+      await eventually(() => payments.alerts.some((each) => alert.test(each)), String(alert))
       assert.ok(await rig.presents(payments, previous, client))
       assert.match(await askOn(await rig.connect(payments.origin, client)), /200 OK/)
     }
     assert.ok(!payments.alerts.join('').includes(next.key.slice(30, 60)))
     writeFileSync(keyFile, next.key)
-    await eventually('the new pair is in use', async () => rig.presents(payments, next, client))
+    await eventually(async () => rig.presents(payments, next, client), 'the new pair is in use')
   })
 })
 
@@ -171,8 +172,9 @@ for (const side of ['server', 'client'] as const) {
     assert.deepEqual(await outcomes, ['HF_CONNECTION_LOST', 'HF_CONNECTION_LOST'])
     const [judge, expired] = side === 'server' ? [payments, orders] : [orders, payments]
     assert.match(judge.alerts.join('\n'), /closed a connection with/)
-    await eventually('the owner is alerted', () =>
-      /has not been renewed/.test(expired.alerts.join()),
+    await eventually(
+      () => /has not been renewed/.test(expired.alerts.join()),
+      'the owner is alerted',
     )
     const later = ask(orders.network, payments.origin, { callee: 'payments' })
     // OpenSSL does not see the mocked clock, so the error must come from Holdfast's own checks.

@@ -13,8 +13,9 @@ import { Authenticator } from '../../packages/holdfast/src/adapters/tls/authenti
 import { CertificateFiles } from '../../packages/holdfast/src/adapters/tls/certificate-files.ts'
 import { createTlsServer } from '../../packages/holdfast/src/adapters/tls/tls-server.ts'
 import { ServiceIdentities } from '../../packages/holdfast/src/policy/index.ts'
+import { eventually } from '../support/eventually.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
-import { createCa, eventually, IDENTITY, issueFor } from '../support/test-pki.ts'
+import { createCa, IDENTITY, issueFor } from '../support/test-pki.ts'
 import { ask, askOn, TlsRig } from '../support/tls-rig.ts'
 import { withHeaders } from '../../packages/holdfast/src/adapters/http/with-headers.ts'
 
@@ -228,10 +229,10 @@ test('a client that keeps sending slowly cannot extend its handshake', async () 
   await using rig = new TlsRig()
   const socket = await startHandshake(rig, await startLimitedServer(rig, 300))
 
-  await eventually('the handshake is cut off', () => {
+  await eventually(() => {
     socket.write('x')
     return socket.destroyed
-  })
+  }, 'the handshake is cut off')
 })
 
 test('stalled handshakes are limited in number and do not lock out other clients', async () => {
@@ -241,7 +242,7 @@ test('stalled handshakes are limited in number and do not lock out other clients
   await askOn(established)
   const stalled = await Promise.all(Array.from({ length: 10 }, () => startHandshake(rig, origin)))
 
-  await eventually('four are left', () => stalled.filter((each) => !each.destroyed).length === 4)
+  await eventually(() => stalled.filter((each) => !each.destroyed).length === 4, 'four are left')
   assert.match(await askOn(await rig.connect(origin, ordersPair)), /200 OK/)
   assert.match(await askOn(established), /200 OK/)
 })

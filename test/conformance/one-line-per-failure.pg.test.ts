@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogRecord, serve, type TelemetryEvent } from 'holdfast/node'
 import { ensureDatabase } from '../../packages/holdfast/src/adapters/postgres/ensure-database.ts'
+import { eventually } from '../support/eventually.ts'
 import { startPostgres } from '../support/postgres-server.ts'
-import { eventually } from '../support/test-pki.ts'
 import { failingSystem } from '../support/failing-system.ts'
 
 test('one failure gives one line, which says what has failed and why', async (t) => {
@@ -38,7 +38,7 @@ test('one failure gives one line, which says what has failed and why', async (t)
       const headers = { 'content-type': 'application/json' }
       if (path !== undefined)
         await fetch(running.origin + path, method === 'GET' ? {} : { method, headers, body: '{}' })
-      await eventually(last, () => events.some((each) => summarize(each) === last))
+      await eventually(() => events.some((each) => summarize(each) === last), last)
       events.length = 0
       const actual = lines
         .splice(0)
@@ -95,8 +95,8 @@ test('one failure gives one line, which says what has failed and why', async (t)
   await t.test('a database that is down', async () => {
     await postgres.restart(() =>
       eventually(
-        'the loops have failed often',
         () => events.filter(({ type }) => type === 'error').length >= 12,
+        'the loops have failed often',
       ),
     )
 

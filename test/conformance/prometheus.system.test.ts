@@ -12,8 +12,8 @@ import { z } from 'zod'
 import { market } from '../../examples/market/system.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { marketIssuer, staffToken } from '../support/market-tokens.ts'
 import { promtool, startPrometheus } from '../support/prometheus-server.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
@@ -47,18 +47,18 @@ test('promtool accepts the metrics and rules, and every dashboard query returns 
     targets.map(({ expr }) => expr.replaceAll('$__rate_interval', '5m')),
   )
   assert.ok(queries.length > 25)
-  await waitFor(
-    'the first scrape',
+  await eventually(
     async () => (await prometheus.query('holdfast_ready')).length > 0,
+    'the first scrape',
   )
 
   // A quantile of a histogram without values is NaN, which does not count as data.
   for (const query of [...queries, 'holdfast_objective:bad_ratio:5m']) {
-    await waitFor(`${query} returns data`, async () => {
+    await eventually(async () => {
       if ((await prometheus.query(query)).some(Number.isFinite)) return true
       await placeAndRead(running.origin)
       return false
-    })
+    }, `${query} returns data`)
   }
 
   const input = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()

@@ -18,7 +18,7 @@ import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/rea
 import { poll } from '../../packages/holdfast/src/execution/work/poll.ts'
 import { JOB_TABLE } from '../../packages/holdfast/src/features/jobs/worker.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { countWaiting, setStandbyNames, untilReplicating, WAITING } from '../support/replication.ts'
@@ -73,7 +73,7 @@ const fetchEvents = (database: Database) =>
   deleteAndFetch(database, { edge: 'a>b', partitions: [0] }, { limit: 9, delivered: [] })
 
 const untilAcknowledged = (write: () => Promise<unknown>): Promise<void> =>
-  waitFor('a write succeeds', async () => (await outcomeOf(write())) === 'acknowledged')
+  eventually(async () => (await outcomeOf(write())) === 'acknowledged', 'a write succeeds')
 
 /** Stops the standby until the result is disposed of. */
 async function loseStandby(): Promise<AsyncDisposable> {
@@ -89,7 +89,7 @@ async function loseStandby(): Promise<AsyncDisposable> {
 }
 
 const untilWaiting = (): Promise<void> =>
-  waitFor('a commit waits', async () => (await countWaiting(primary.url)) > 0)
+  eventually(async () => (await countWaiting(primary.url)) > 0, 'a commit waits')
 
 async function assertBoundedWithoutQuorum(url: string, prefix: string): Promise<void> {
   await using database = open(url)
@@ -228,7 +228,7 @@ test('U1: nothing acts on commits that only a restarted primary has', async () =
     assert.deepEqual(whileWaiting, [])
     assert.deepEqual(whileUnconfigured, [])
   }
-  await waitFor('all succeed', async () => (await acknowledgedPaths('quorum')).length === 6)
+  await eventually(async () => (await acknowledgedPaths('quorum')).length === 6, 'all succeed')
 })
 
 test('the relay drops an event that the database no longer has when it waits for the standby', async () => {

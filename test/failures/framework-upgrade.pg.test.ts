@@ -7,8 +7,8 @@ import { test } from 'node:test'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { findViolations } from '../core/upgrades/migration-policy.ts'
 import { holdOpen, NEXT, upgrade, waitingFor } from '../core/upgrades/next-version.ts'
+import { eventually } from '../support/eventually.ts'
 import { effectsIn, finishWork, freshUrls, leaveWork, start } from '../support/in-flight/rig.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { open } from '../support/migrating.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { place, waitForRow } from '../support/shop/shop.ts'
@@ -25,8 +25,9 @@ test('without the protection: after a rollback, the service starts but its job i
 
   await using running = await start(urls)
 
-  await waitFor('the worker fails', () =>
-    running.errors.some((each) => /final_error.* does not exist/.test(String(each))),
+  await eventually(
+    () => running.errors.some((each) => /final_error.* does not exist/.test(String(each))),
+    'the worker fails',
   )
   assert.doesNotMatch(await effectsIn(urls.orders), /filed/)
 })

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { Durability } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from 'holdfast/node'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
+import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { setStandbyNames, untilReplicating } from '../support/replication.ts'
 import { callVault, readReadiness } from '../support/vault/client.ts'
@@ -35,12 +35,12 @@ async function writeAlone(durability: Durability) {
   stack.defer(() => running.drain())
   const origin = running.services[0]?.origin ?? ''
   const call = (operation: string, id: string) => callVault(origin, operation, id)
-  await waitFor('the first write succeeds', async () => (await call('store', 'before')).ok)
+  await eventually(async () => (await call('store', 'before')).ok, 'the first write succeeds')
 
   await standby.crash()
   await setStandbyNames(primary.url, '')
   const write = await call('store', 'alone')
-  await waitFor('a read succeeds', async () => (await call('has', 'before')).body === 'true')
+  await eventually(async () => (await call('has', 'before')).body === 'true', 'a read succeeds')
   const readiness = await readReadiness(origin)
   await primary.crash()
   await standby.start()

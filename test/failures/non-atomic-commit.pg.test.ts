@@ -13,8 +13,8 @@ import { Client } from 'pg'
 import { z } from 'zod'
 import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { foreignTableSql, migrationFolder, post, serveOrders } from '../support/foreign-tables.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 
 const orders = contract('orders', {
@@ -74,7 +74,7 @@ async function payWithConflict(t: TestContext, table: string) {
   const response = post(`${origin}/pay`, { id: 'p1' })
   const blocked =
     'select from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))'
-  await waitFor('the commit waits', async () => (await rival.query(blocked)).rowCount === 1)
+  await eventually(async () => (await rival.query(blocked)).rowCount === 1, 'the commit waits')
   await rival.query('commit')
 
   assert.equal((await response).ok, true)
@@ -114,7 +114,7 @@ test('a running service reports a foreign table that has become writable', async
 
   for (const pass of minutes.splice(0)) pass()
 
-  await waitFor('the table is reported', () => errors.length > 0)
+  await eventually(() => errors.length > 0, 'the table is reported')
   assert.match(String(errors[0]), /foreign table.*: remote_payment/)
 })
 

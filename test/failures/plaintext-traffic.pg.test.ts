@@ -9,9 +9,10 @@ import { serve } from 'holdfast/node'
 import { load } from '../../examples/market/load.ts'
 import { market } from '../../examples/market/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { marketIssuer, staffToken } from '../support/market-tokens.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
-import { createCa, eventually, issueFor, SecretVolumes } from '../support/test-pki.ts'
+import { createCa, issueFor, SecretVolumes } from '../support/test-pki.ts'
 
 /** Places an order, and records the traffic until it has reached `inventory` and `payments`. */
 async function captureOrder(settings: Readonly<Record<string, string>>) {
@@ -48,7 +49,7 @@ async function captureOrder(settings: Readonly<Record<string, string>>) {
     onAcknowledged: (order) => (orderId = order.orderId),
   })
   // Payments calls the provider only after the workflow has called inventory and then payments.
-  await eventually('the order has spread', () => active.has('payments'))
+  await eventually(() => active.has('payments'), 'the order has spread')
   return { orderId, captured: proxies.map(({ proxy }) => proxy.captured()).join('') }
 }
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { expire, grant, grantPlain } from '../support/leaders/grant.ts'
 import { startCandidate, write } from '../support/leaders/rig.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 
 /** Expires a lease early, as a jump of the database's clock does. Returns who then paid. */
@@ -53,9 +53,9 @@ test('a standby that missed a grant does not issue its token again after a failo
   await primary.crash()
   await standby.start()
   await standby.promote()
-  await waitFor(
-    'the standby accepts writes',
+  await eventually(
     async () => (await queryOnce(standby.url, 'select 1 where not pg_is_in_recovery()')).length > 0,
+    'the standby accepts writes',
   )
 
   const next = await grant(standby.url, 'c')

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { checkSessions, type SessionEntry } from '../support/replicas/session-guarantees.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import {
   catchUp,
@@ -116,12 +116,14 @@ test('a replica that has everything but the commit record does not serve the wri
   assert.deepEqual(await queryOnce(replica.url, 'select key from register'), [{ key: 'other' }])
   for (const session of [writer, retrier]) {
     // A probe that times out on a slow machine also sends a query to the primary.
-    await waitFor('the replica is available, but behind', async () => {
+    const versions = new Set<unknown>()
+    await eventually(async () => {
       const { version, code } = await registers.call({ ...session }, 'store/own', 'name')
       if (code === 'HF_OVERLOADED') return false
-      assert.equal(version, 1)
+      versions.add(version)
       return registers.routes.at(-1)?.reason === 'behind'
-    })
+    }, 'the replica is available, but behind')
+    assert.deepEqual([...versions], [1])
   }
 })
 

@@ -11,9 +11,9 @@ import { readOtlp } from '../../packages/dev/src/map/observed/otlp.ts'
 import { buildTraceMap } from '../../packages/dev/src/map/observed/traces.ts'
 import { startCollector } from '../support/collector.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { marketIssuer, staffToken } from '../support/market-tokens.ts'
 import { registerSdk } from '../support/opentelemetry-sdk.ts'
-import { eventually } from '../support/test-pki.ts'
 import { placeOrder, startHeaderDroppingProxy, startProvider } from './support/traced-market.ts'
 
 /** Places an order, waits until the ledger has booked it, and returns what was exported. */
@@ -43,7 +43,7 @@ async function traceOrder({ dropsContext }: { readonly dropsContext: boolean }) 
   resources.defer(async () => running.drain())
   for (const { name, origin } of running.services) origins.set(name, origin)
   await placeOrder(running.origin, staffToken())
-  await eventually('the ledger has booked the order', () => isBooked)
+  await eventually(() => isBooked, 'the ledger has booked the order')
   await running.drain()
   await sdk.flush()
   const text = collector.exports.map(({ body }) => body.toString()).join('\n')

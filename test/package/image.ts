@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { parse } from 'yaml'
 import { installServers } from '../../tools/test/install-servers.ts'
 import { postgresServers } from '../../tools/test/servers.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { waitFor } from '../support/leaders/wait-for.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { buildImage, type Image } from './buildah.ts'
 import type { Project } from './project.ts'
@@ -67,10 +67,10 @@ async function checkService(image: Image, migrate: readonly string[]): Promise<v
   assert.match(await image.run(migrate, env), /_products/)
 
   const exited = image.run(undefined, env)
-  const served = waitFor('the image serves a request', async () => {
+  const served = eventually(async () => {
     const response = await fetch(`http://127.0.0.1:${port}/stock/mug`).catch(() => undefined)
     return (await response?.text()) === '{"available":100}'
-  })
+  }, 'the image serves a request')
   try {
     await Promise.race([served, exited.then(assert.fail)])
   } finally {

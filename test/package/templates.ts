@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DatabaseClient } from '../../packages/create-holdfast/src/manifest.ts'
-import { eventually } from '../chaos/console-process.ts'
+import { eventually } from '../support/eventually.ts'
 import { type DevServer, type Project, scaffold } from './project.ts'
 
 /** Scaffolds a template and checks it. The plain SQL one starts from the machine's own Node.js. */

@@ -8,12 +8,9 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import { type Block, blocksOf } from '../repository/docs/page.ts'
+import { eventually } from '../support/eventually.ts'
 import { type DevServer, type Project, ROOT } from './project.ts'
-
-/** Only a request that will never get the expected response takes this long. */
-const REQUEST_MS_MAX = 120_000
 
 /** `project` must be the result of the tutorial's first block. */
 export async function followTutorial(project: Project): Promise<void> {
@@ -66,12 +63,6 @@ function applyHunk(file: string, hunk: string): string {
 async function sendRequests(project: Project, { text }: Block, origin = ''): Promise<void> {
   for (const line of text.replaceAll('\\\n', '').trim().split('\n')) {
     const [command = '', expected] = line.replace('localhost:4000', origin).split(/\s+# /)
-    const deadline = AbortSignal.timeout(REQUEST_MS_MAX)
-    for (;;) {
-      const output = await project.run(command).catch(String)
-      if (output === expected) break
-      assert.ok(!deadline.aborted, `${line}\nprinted: ${output}`)
-      await setTimeout(250)
-    }
+    await eventually(async () => assert.equal(await project.run(command), expected), line)
   }
 }

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
-import { createDriver, eventually } from '../combined/clients.ts'
+import { createDriver } from '../combined/clients.ts'
 import { runGroups, type Tenant } from '../combined/tenants.ts'
 import { TABLES } from '../combined/wallets.ts'
+import { eventually } from '../support/eventually.ts'
 import type { Deployment } from './deployment.ts'
 import { FILLED_MS, sample, type Series } from './measurements.ts'
 import { pollConsole } from './poll-console.ts'
@@ -128,8 +129,8 @@ export class Run {
     // The reconciliation can book a deposit before its event arrives, which would then book it again.
     const pending = `select event from (select outbox::text from hf.outbox union all select waiting_event::text from hf.waiting_event)
       as events(event) where event ~ '(${group.map(({ name }) => name).join('|')})\\M'`
-    await eventually(async () => assert.deepEqual(await read('wallets', pending), []), 5_000)
-    await eventually(() => assertNothingLostOrLeaked(read, group, options), 10_000)
+    await eventually(async () => assert.deepEqual(await read('wallets', pending), []))
+    await eventually(() => assertNothingLostOrLeaked(read, group, options))
     const names = group.map(({ name }) => `'${name}'`).join()
     for (const [service, tables] of Object.entries(TENANT_TABLES)) {
       const deletes = tables.map((table) => `delete from ${table} where tenant in (${names});`)

@@ -4,7 +4,6 @@
  * clocks.
  */
 import assert from 'node:assert/strict'
-import { setTimeout as pause } from 'node:timers/promises'
 import {
   type BrokerFactory,
   listDeadLetters,
@@ -49,9 +48,6 @@ export interface TestBroker {
 export interface RigOptions extends SubscriptionOptions {
   readonly consume?: Consume
 }
-
-/** The maximum time that a test waits for a condition, in milliseconds. */
-const WAIT_MS_MAX = 60_000
 
 /** Runs the emitter `orders` and the consumer `inventory` over one broker. */
 export class Rig {
@@ -233,19 +229,6 @@ export function createMessage(n: number, key = ''): Message {
     time: new Date().toISOString(),
     traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
     attempt: 1,
-  }
-}
-
-/** Polls until the condition holds, and fails after `limitMs`. */
-export async function waitUntil(
-  what: string,
-  condition: () => Promise<boolean> | boolean,
-  limitMs: number = WAIT_MS_MAX,
-): Promise<void> {
-  const deadlineMs = performance.now() + limitMs
-  while (!(await condition())) {
-    assert.ok(performance.now() < deadlineMs, `timed out after ${limitMs} ms waiting for: ${what}`)
-    await pause(20)
   }
 }
 

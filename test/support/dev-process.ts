@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { TestContext } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { eventually } from './eventually.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from './node-options.ts'
 import type { Project } from './sim-project.ts'
 
@@ -46,12 +46,10 @@ export function startDev(
   return {
     output: () => output,
     async find(pattern, count = 1) {
-      for (;;) {
-        const found = [...output.matchAll(new RegExp(pattern, 'g'))][count - 1]
-        if (found !== undefined) return found[1] ?? ''
-        assert.ok(!isClosed, `the output ended before ${pattern}: ${output}`)
-        await sleep(50)
-      }
+      const search = () => [...output.matchAll(new RegExp(pattern, 'g'))][count - 1]
+      await eventually(() => assert.ok(isClosed || search(), `${pattern} is missing: ${output}`))
+      const found = search() ?? assert.fail(`the output ended before ${pattern}: ${output}`)
+      return found[1] ?? ''
     },
     stop,
     [Symbol.asyncDispose]: async () => void (await stop()),

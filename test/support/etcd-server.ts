@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fieldOf } from '../../packages/holdfast/src/adapters/etcd/client.ts'
 import { requireServer } from '../../tools/test/servers.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 
 /** A running cluster. */
 export interface EtcdCluster extends AsyncDisposable {
@@ -44,17 +44,17 @@ export async function startEtcd(size: number): Promise<EtcdCluster> {
     for (const member of members) member.kill('SIGKILL')
   }
   process.once('exit', killAll)
-  await waitFor('etcd responds', async () => {
+  await eventually(async () => {
     const reads = await Promise.all(
       endpoints.map((each) => post(each, 'kv/range', { key: 'AA==' })),
     )
     return reads.every((each) => fieldOf(each, 'header') !== undefined)
-  })
+  }, 'etcd responds')
   return {
     endpoints,
     call: (method, body) => post(endpoints[0] ?? '', method, body),
     async signalLeader(signal) {
-      await waitFor('etcd has a leader', async () => {
+      await eventually(async () => {
         const states = await Promise.all(
           endpoints.map((each) => post(each, 'maintenance/status', {})),
         )
@@ -63,7 +63,7 @@ export async function startEtcd(size: number): Promise<EtcdCluster> {
             each !== undefined && fieldOf(each, 'leader') === fieldOf(each, 'header', 'member_id'),
         )
         return members[index]?.kill(signal) === true
-      })
+      }, 'etcd has a leader')
     },
     async [Symbol.asyncDispose]() {
       process.off('exit', killAll)

@@ -85,12 +85,8 @@ export function manualWorld(
 /** The number of clock steps after which `until` fails, equal to 100 s of manual time. */
 const STEPS_MAX = 20_000
 
-/**
- * The number of event loop iterations after which `until` fails, since a relay in a tight loop
- * never lets the clock advance. This allows several seconds, because PostgreSQL takes one second to
- * detect a deadlock between the relay and a test that updates its rows.
- */
-const ITERATIONS_MAX = 3_000_000
+/** The real time after which `until` fails, since a relay in a tight loop never lets the clock advance. */
+const TIMEOUT_MS = 180_000
 
 /**
  * A transaction timeout that marks the transaction as held open by the test, so that the clock
@@ -98,8 +94,8 @@ const ITERATIONS_MAX = 3_000_000
  */
 export const HELD_OPEN_TIMEOUT_MS = 9_999
 
-/** Counts the statements that are in flight on the real databases. */
-const statements = { inFlight: 0 }
+/** The statements that are in flight on the real databases. */
+const inFlight = new Set<Promise<unknown>>()
 
 /**
  * Advances the clock in steps of 5 ms until `isDone` returns true. The clock stops while a
@@ -109,30 +105,27 @@ export async function until(
   world: ManualWorld,
   isDone: () => boolean | Promise<boolean>,
 ): Promise<void> {
-  for (
-    let steps = 0, iterations = 0;
-    steps < STEPS_MAX && iterations < ITERATIONS_MAX;
-    steps += 1
-  ) {
+  const deadlineMs = performance.now() + TIMEOUT_MS
+  for (let steps = 0; steps < STEPS_MAX; steps += 1) {
     if (await isDone()) return
     do {
+      assert.ok(performance.now() < deadlineMs, 'the databases never became idle')
+      await Promise.allSettled(inFlight)
+      // The code that waited for a statement may send the next one.
       await turn()
-      iterations += 1
-    } while (statements.inFlight > 0 && iterations < ITERATIONS_MAX)
+    } while (inFlight.size > 0)
     world.advance(5)
   }
-  assert.fail(
-    `the condition did not hold after ${STEPS_MAX} steps of 5 ms or ${ITERATIONS_MAX} event loop iterations`,
-  )
+  assert.fail(`the condition did not hold after ${STEPS_MAX} steps of 5 ms`)
 }
 
 /** Stops the clock until `work` settles. Use it for database work that `until` does not track. */
 export async function trackInFlight<T>(work: Promise<T>): Promise<T> {
-  statements.inFlight += 1
+  inFlight.add(work)
   try {
     return await work
   } finally {
-    statements.inFlight -= 1
+    inFlight.delete(work)
   }
 }
 

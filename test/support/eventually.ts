@@ -4,7 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 /** Long enough that only a check that will never pass reaches it, even on a busy machine. */
 const TIMEOUT_MS = 180_000
 const PAUSE_MS_MIN = 5
-const PAUSE_MS_MAX = 500
+const PAUSE_MS_MAX = 1_000
+
+type Assertions = () => void | Promise<void>
+type Condition = () => boolean | Promise<boolean>
 
 /**
  * Repeats `check` until it neither throws nor returns false, and returns its result. Fails after
@@ -15,8 +18,8 @@ const PAUSE_MS_MAX = 500
  *
  * A failed assertion is only repeated, so assert what must hold at all times outside of `check`.
  */
-export function eventually(check: () => void | Promise<void>, description?: string): Promise<void>
-export function eventually<Result extends object | string | number | bigint | true>(
+export function eventually(check: Assertions | Condition, description?: string): Promise<void>
+export function eventually<Result extends object | string | number | bigint>(
   check: () => Result | false | Promise<Result | false>,
   description?: string,
 ): Promise<Result>

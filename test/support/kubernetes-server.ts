@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { Agent, request } from 'undici'
 import { requireServer } from '../../tools/test/servers.ts'
 import { startEtcd } from './etcd-server.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 
 /** The fields that every resource has. */
 export interface Manifest {
@@ -82,10 +82,11 @@ export async function startKubernetes(): Promise<KubernetesServer> {
     const warnings = [response.headers['warning'] ?? []].flat()
     return { status: response.statusCode, body: await response.body.text(), warnings }
   }
-  await waitFor('the API server is ready', async () => {
-    if (server.exitCode !== null) throw new Error(`the API server exited:\n${log}`)
+  await eventually(async () => {
+    if (server.exitCode !== null) return true
     return (await send('GET', '/readyz').catch(() => undefined))?.status === 200
-  })
+  }, 'the API server is ready')
+  if (server.exitCode !== null) throw new Error(`the API server exited:\n${log}`)
   const owned = resources.move()
   return {
     apply: (manifest) => send('PATCH', pathOf(manifest), manifest),

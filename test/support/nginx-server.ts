@@ -5,8 +5,8 @@ import { chmod, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { requireServer } from '../../tools/test/servers.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 
 /** A running nginx. */
 export interface Nginx extends AsyncDisposable {
@@ -35,11 +35,11 @@ export async function startNginx(
     await rename(`${file}.new`, file)
   }
   const waitUntilUsed = (ports: readonly number[]): Promise<void> =>
-    waitFor('nginx has loaded its configuration', async () => {
+    eventually(async () => {
       const init = { headers: { connection: 'close' } }
       const response = await fetch(`http://127.0.0.1:${port + 1}`, init).catch(() => undefined)
       return (await response?.text()) === ports.join()
-    })
+    }, 'nginx has loaded its configuration')
   await write(upstreams)
   const nginx = spawn(program, ['-p', directory, '-c', file, '-e', 'stderr'], { stdio: 'ignore' })
   const exited = once(nginx, 'exit')

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { appendFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 import { queryOnce } from './postgres-cluster.ts'
 import { createPostgresDirectory, type PostgresDirectory } from './postgres-server.ts'
 
@@ -42,7 +42,7 @@ export async function createServers(program?: string): Promise<Servers> {
       const url = `postgres://postgres@127.0.0.1:${port}/postgres`
       if (isStandby) return url
       const isPrimary = 'select where not pg_is_in_recovery()'
-      await waitFor('recovery ends', async () => (await queryOnce(url, isPrimary)).length > 0)
+      await eventually(async () => (await queryOnce(url, isPrimary)).length > 0, 'recovery ends')
       return url
     },
     async [Symbol.asyncDispose]() {

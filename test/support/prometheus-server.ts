@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { z } from 'zod'
 import { requireServer } from '../../tools/test/servers.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 
 /** A running server. */
 export interface Prometheus extends AsyncDisposable {
@@ -37,11 +37,11 @@ export async function startPrometheus(target: string, rules: string): Promise<Pr
   const exited = once(server, 'exit')
   const kill = (): boolean => server.kill('SIGKILL')
   process.once('exit', kill)
-  await waitFor('Prometheus is ready', async () => {
+  await eventually(async () => {
     const response = await fetch(`http://${address}/-/ready`).catch(() => undefined)
     await response?.body?.cancel()
     return response?.ok === true
-  })
+  }, 'Prometheus is ready')
   return {
     async query(query) {
       const body = new URLSearchParams({ query })

@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import {
   type RedisReply,
   RedisConnection,
@@ -13,6 +12,7 @@ import {
   type RedisArgument,
 } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { requireServer } from '../../tools/test/servers.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
 
 /** A server that syncs its append-only file before it responds. */
@@ -62,12 +62,7 @@ export class RedisServer {
         stdio: 'ignore',
       },
     )
-    for (let attempts = 0; attempts < 200; attempts += 1) {
-      const reply = await this.command('PING').catch(() => undefined)
-      if (replyToString(reply) === 'PONG') return
-      await pause(50)
-    }
-    assert.fail('redis-server did not respond within 10 s')
+    await eventually(async () => replyToString(await this.command('PING')) === 'PONG')
   }
 
   /** Runs one command on a new connection and returns the reply. */

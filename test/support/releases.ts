@@ -3,7 +3,6 @@
  * PostgreSQL. Requests between the hosts are function calls.
  */
 import assert from 'node:assert/strict'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
@@ -28,6 +27,7 @@ import {
 } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { outboxOf } from '../../packages/holdfast/src/execution/external-transaction.ts'
+import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 import { incomingRequest } from './event-world.ts'
 
@@ -65,15 +65,6 @@ export function release(...events: readonly EventName[]): System {
       service(contract('ledger', {}), db, { handlers: {}, subscriptions }),
     ],
   })
-}
-
-/** Polls until the condition holds. The limit only ends a test that would otherwise hang. */
-export async function eventually(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = nodeClock.monotonicMs() + 90_000
-  while (!(await isTrue())) {
-    assert.ok(nodeClock.monotonicMs() < endMs, `never became true: ${isTrue.toString()}`)
-    await sleep(20)
-  }
 }
 
 type Name = 'orders' | 'ledger'

@@ -1,6 +1,6 @@
 /** Observes and changes the synchronous replication of a test cluster. */
-import { waitFor } from './leaders/wait-for.ts'
 import { queryOnce } from './postgres-cluster.ts'
+import { eventually } from './eventually.ts'
 
 /** The backends whose commit waits for a standby. */
 export const WAITING = `from pg_stat_activity where wait_event = 'SyncRep'`
@@ -14,12 +14,12 @@ export async function setStandbyNames(url: string, names: string): Promise<void>
   await queryOnce(url, `alter system set synchronous_standby_names = '${names}'`)
   await queryOnce(url, 'select pg_reload_conf()')
   const isSet = `select where current_setting('synchronous_standby_names') = '${names}'`
-  await waitFor('the setting is loaded', async () => (await queryOnce(url, isSet)).length > 0)
+  await eventually(async () => (await queryOnce(url, isSet)).length > 0, 'the setting is loaded')
 }
 
 /** Returns when a synchronous standby is streaming and no commit is waiting. */
 export async function untilReplicating(url: string): Promise<void> {
   const text = `select from pg_stat_replication where state = 'streaming' and sync_state = 'quorum'
     and not exists (select ${WAITING})`
-  await waitFor('the standby streams', async () => (await queryOnce(url, text)).length > 0)
+  await eventually(async () => (await queryOnce(url, text)).length > 0, 'the standby streams')
 }

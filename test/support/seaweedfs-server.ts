@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { AwsClient } from 'aws4fetch'
 import { requireServer } from '../../tools/test/servers.ts'
+import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'
-import { waitFor } from './leaders/wait-for.ts'
 
 /** Starts the server, and returns the URL of its bucket and a client that may use it. */
 export async function startSeaweedFs(
@@ -57,7 +57,7 @@ export async function startSeaweedFs(
       ({ ok }) => ok,
       () => false,
     )
-  await waitFor('the bucket exists', () => put(url, ''))
-  await waitFor('the bucket accepts objects', () => put(`${url}/probe`, 'x'))
+  await eventually(() => put(url, ''), 'the bucket exists')
+  await eventually(() => put(`${url}/probe`, 'x'), 'the bucket accepts objects')
   return { url, client }
 }

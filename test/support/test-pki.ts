@@ -1,11 +1,9 @@
 /**
  * Certificate authorities and certificate files for the tests of mutual TLS.
  */
-import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type CertificateRequest,
   issueCertificate,
@@ -84,15 +82,4 @@ export class SecretVolumes implements Disposable {
   [Symbol.dispose](): void {
     rmSync(this.#directory, { recursive: true, force: true })
   }
-}
-
-/** Polls until the condition holds, for at most a minute. */
-export async function eventually(
-  description: string,
-  condition: () => boolean | Promise<boolean>,
-): Promise<void> {
-  for (let polls = 0; polls < 1_200; polls += 1) {
-    if ((await condition()) || (await sleep(50, false))) return
-  }
-  assert.fail(`timed out waiting until ${description}`)
 }

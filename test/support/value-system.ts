@@ -4,13 +4,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { type Call, type Service, sql, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'holdfast-values-'))
@@ -62,9 +62,9 @@ export async function startServices(...services: readonly Service[]): Promise<Va
   }
 }
 
-/** Waits until the list has `count` items, for at most a minute. */
+/** Waits until the list has `count` items. */
 export async function received<T>(list: readonly T[], count: number): Promise<readonly T[]> {
-  for (let polls = 0; list.length < count && polls < 3_000; polls += 1) await sleep(20)
+  await eventually(() => list.length >= count)
   return list
 }
 

@@ -25,6 +25,7 @@ import { rawRoute, serverSentEvents, watchJob } from 'holdfast/http'
 import { z } from 'zod'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { migration, start } from './support.ts'
 
 const Id = z.object({ id: z.string() })
@@ -138,7 +139,7 @@ test('seeing background work complete covers its events', async (t) => {
     assert.deepEqual(await reader.has({ id }), { kind: 'ok', value: true })
   const runJob = async (id: string, how: string): Promise<void> => {
     const { value } = await writer.enqueue({ id, how })
-    while ((await writer.jobStatus({ id: value })).value !== 'completed') await sleep(5)
+    await eventually(async () => (await writer.jobStatus({ id: value })).value === 'completed')
   }
 
   for (const how of ['transaction', 'call', 'child'])

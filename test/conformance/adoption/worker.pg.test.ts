@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { contract, job, schedule, service, sql, system, workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
@@ -12,6 +11,7 @@ import pg from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { start } from './support.ts'
+import { eventually } from '../../support/eventually.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const INSERT = 'insert into mail values ($1)'
@@ -43,8 +43,7 @@ async function openApplication() {
   const read = async () => (await pool.query('table mail order by 1')).rows.map(({ text }) => text)
 
   const waitForMail = async (...wanted: string[]): Promise<void> => {
-    for (let polls = 0; polls < 600 && (await read()).length < wanted.length; polls += 1)
-      await sleep(50)
+    await eventually(async () => (await read()).length >= wanted.length)
     assert.deepEqual(await read(), wanted)
   }
   return { url, pool, waitForMail, [Symbol.asyncDispose]: () => pool.end() }
@@ -125,7 +124,7 @@ test("jobs use the search path that the pool's hook sets", async (t) => {
   t.after(() => worker.drain().then(() => pool.end()))
 
   const { id } = await worker.jobs.enqueue(welcome, 'staged')
-  while ((await worker.jobs.get(welcome, id))?.status !== 'completed') await sleep(20)
+  await eventually(async () => (await worker.jobs.get(welcome, id))?.status === 'completed')
   assert.deepEqual((await app.pool.query('table staging.mail')).rows, [{ text: 'staged' }])
 })
 

@@ -6,7 +6,7 @@ import { connect, startWorker } from 'holdfast/node'
 import { Client, Pool } from 'pg'
 import { Sequelize } from 'sequelize'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
 const url = await freshPostgresUrl()
@@ -91,11 +91,11 @@ after(async () => {
 
 async function run(declared: typeof aborted): Promise<void> {
   const { id } = await worker.jobs.enqueue(declared, undefined)
-  await waitFor('the job has completed', async () => {
+  const { failures, error } = await eventually(async () => {
     const found = await worker.jobs.get(declared, id)
-    assert.equal(found?.failures, 0, found?.error)
-    return found?.status === 'completed'
-  })
+    return found !== undefined && (found.status === 'completed' || found.failures > 0) && found
+  }, 'the job has completed')
+  assert.equal(failures, 0, error)
 }
 
 test('C3: a COMMIT that the server turns into a ROLLBACK is reported as a failure', async () => {

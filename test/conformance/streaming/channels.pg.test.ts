@@ -5,7 +5,7 @@ import { type RunningSystem, serve } from 'holdfast/node'
 import { Client } from 'pg'
 import { readEvents } from '../../../packages/dev/src/sim/cluster/streamed-responses.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { Behavior, createGallery, HEADERS } from '../../features/streaming/gallery.ts'
 
 let instances: RunningSystem[]
@@ -17,9 +17,9 @@ async function say(album: string, ...texts: string[]): Promise<void> {
     headers: { ...HEADERS, 'content-type': 'application/json' },
     body: JSON.stringify({ texts }),
   }
-  await waitFor(
-    'the comment is saved',
+  await eventually(
     async () => (await fetch(`${instances[0]?.origin}/comments/${album}`, init)).ok,
+    'the comment is saved',
   )
 }
 
@@ -80,14 +80,14 @@ for (const isolation of ['read committed', 'serializable'] as const) {
         `begin; select hf.push_events(array[channel], array['"first"']) from hf.pushed_event where data = '"opening"'`,
       )
       const second = say('slow', 'second')
-      await waitFor(
-        'it is blocked',
+      await eventually(
         async () =>
           (
             await db.query(
               'select from pg_locks where pg_backend_pid() = any(pg_blocking_pids(pid))',
             )
           ).rowCount !== 0,
+        'it is blocked',
       )
       await db.query('commit')
       await second

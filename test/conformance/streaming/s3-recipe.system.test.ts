@@ -4,7 +4,7 @@ import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { startSeaweedFs } from '../../support/seaweedfs-server.ts'
 import { recipe } from '../../../examples/recipes/s3/system.ts'
 
@@ -41,9 +41,9 @@ test('a confirmed file stays, and an abandoned or removed one is deleted', async
   await db.connect()
   await db.query('update hf.job set wake_at = now()')
   await send('DELETE', `/${removed}`)
-  await waitFor(
-    'the jobs have run',
+  await eventually(
     async () => (await db.query(`select from hf.job where status = 'completed'`)).rowCount === 4,
+    'the jobs have run',
   )
 
   assert.equal(await (await send('GET', `/${kept}`)).text(), '%PDF')

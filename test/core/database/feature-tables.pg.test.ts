@@ -29,7 +29,7 @@ import {
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines, freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { createRoles } from '../../support/documented-roles.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
@@ -254,7 +254,7 @@ test('F1, F2: a release that removes the last workflow leaves its runs, and stil
   await holdfast.in(database).workflows.start(cooling, { id: 'a' })
   const has = async (status: string): Promise<boolean> =>
     (await database.query('select from hf.job where status = $1', [status])).rowCount === 1
-  await waitFor('the run waits', () => has('scheduled'))
+  await eventually(() => has('scheduled'), 'the run waits')
 
   await using next = await start(plain, roles.service)
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { diagnose } from '../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { startEtcd } from '../../support/etcd-server.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { createCa, issueFor, SecretVolumes } from '../../support/test-pki.ts'
 import { createVault } from '../../support/vault/vault.ts'
 
@@ -18,7 +18,7 @@ async function check(name: string, environment: Readonly<Record<string, string>>
 
 /** Clusters take time to notice a change. */
 const until = (name: string, environment: Record<string, string>, pattern: RegExp): Promise<void> =>
-  waitFor(`${name} matches ${pattern}`, async () => pattern.test(await check(name, environment)))
+  eventually(async () => pattern.test(await check(name, environment)), `${name} matches ${pattern}`)
 
 test('etcd passes with all members, and fails without one and without a majority', async () => {
   await using etcd = await startEtcd(3)

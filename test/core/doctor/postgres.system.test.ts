@@ -7,8 +7,8 @@ import { Client } from 'pg'
 import { diagnose } from '../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
 import { runCli } from '../../support/command-line.ts'
+import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'
 import { queryOnce, startCluster } from '../../support/postgres-cluster.ts'
 import { setStandbyNames, untilReplicating } from '../../support/replication.ts'
@@ -55,9 +55,9 @@ test('pending migrations fail, and the command does not apply them', async () =>
 
 test('a healthy deployment passes every check', async () => {
   await untilReplicating(primary.url)
-  await waitFor('the migration succeeds', async () => {
+  await eventually(async () => {
     return (await runCli(['migrate', FOLDER], environmentOf(primary.url))).code === 0
-  })
+  }, 'the migration succeeds')
 
   const { code, out } = await runCli(['doctor', FOLDER, '--json'], environmentOf(primary.url))
 
@@ -152,7 +152,7 @@ test('a skewed clock fails', async () => {
   const clock = { ...nodeClock, wallMs: () => nodeClock.wallMs() + 600_000 }
 
   assert.match(await check('clock-skew', primary.url, { clock }), /^fail: .* behind/)
-  await waitFor('it passes', async () => (await check('clock-skew')).startsWith('pass'))
+  await eventually(async () => (await check('clock-skew')).startsWith('pass'), 'it passes')
 })
 
 test('a long transaction fails without showing its text, and is unknown to another role', async () => {

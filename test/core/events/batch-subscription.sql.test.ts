@@ -28,6 +28,7 @@ import {
   type Step,
   outboxSize,
 } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const inventory = contract('inventory', { counted: event({ payload: orders.placed.payload }) })
 const { orders: producer } = eventSystem()
@@ -168,7 +169,7 @@ for (const engine of engines) {
       const first = deliver([message(1), message(2)])
       await started.promise
       const second = deliver([message(1), message(2), message(3)])
-      while ((await database.query(lockWaits)).rowCount === 0) continue
+      await eventually(async () => (await database.query(lockWaits)).rowCount > 0)
       mayEnd.resolve()
       await Promise.all([first, second])
 

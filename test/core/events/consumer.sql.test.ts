@@ -41,6 +41,7 @@ import {
   outboxSize,
   type Step,
 } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 
@@ -419,7 +420,7 @@ for (const engine of engines) {
       const first = post(serviceContext, placed)
       await started.promise
       const second = post({ ...serviceContext }, placed)
-      while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
+      await eventually(async () => (await database.query(WAITING_FOR_LOCK)).rowCount > 0)
       mayEnd.resolve()
       const responses = await Promise.all([first, second])
 
@@ -448,7 +449,7 @@ for (const engine of engines) {
       await written.promise
       // Another context stands for another instance.
       const second = receive({ ...serviceContext }, batchOf(['a', 'a']))
-      while ((await database.query(WAITING_FOR_LOCK)).rowCount === 0) continue
+      await eventually(async () => (await database.query(WAITING_FOR_LOCK)).rowCount > 0)
       mayEnd.resolve()
       const responses = await Promise.all([first, second])
 

@@ -7,7 +7,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { setImmediate as turn } from 'node:timers/promises'
 import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
@@ -26,6 +25,7 @@ import {
   trackStatements,
   until,
 } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const real = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const url = await freshPostgresUrl()
@@ -40,18 +40,6 @@ function connect(): Database {
   return {
     ...trackStatements(pool),
     listen: (channel, onNotification) => pool.listen?.(channel, onNotification),
-  }
-}
-
-/** Waits in real time until the condition holds. */
-async function waitFor(condition: () => boolean | Promise<boolean>): Promise<void> {
-  const startedMs = nodeClock.monotonicMs()
-  while (!(await condition())) {
-    assert.ok(
-      nodeClock.monotonicMs() - startedMs < 20_000,
-      'the condition did not hold within 20 s',
-    )
-    await turn()
   }
 }
 
@@ -71,17 +59,17 @@ describe('notifications between processes', () => {
     const [holderWorld, emitterWorld] = [manualWorld(), manualWorld()]
     const broker = recordingBroker()
     const holder = relays.start(broker, holderWorld, one)
-    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    await eventually(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
     const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
-    await waitFor(async () => (await listeners()).length === 2)
+    await eventually(async () => (await listeners()).length === 2)
 
     await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
     // This is long enough to send the notification, and too short for a poll.
     emitterWorld.advance(100)
-    await waitFor(() => broker.sent.length === 2)
+    await eventually(() => broker.sent.length === 2)
 
     assert.equal(holderWorld.clock.monotonicMs(), 0, 'the relay did not poll')
-    await waitFor(async () => (await outboxSize(database)) === 0)
+    await eventually(async () => (await outboxSize(database)) === 0)
   })
 
   test('H1: a process that holds every partition sends no notification', async () => {
@@ -99,8 +87,8 @@ describe('notifications between processes', () => {
       },
     }
     const holder = relays.start(recordingBroker(), world, recording)
-    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
-    await waitFor(async () => (await listeners()).length === 1)
+    await eventually(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    await eventually(async () => (await listeners()).length === 1)
     statements.length = 0
 
     await emitSteps(holder.serviceContext, 'placed', [{ key: 'a', n: 1 }])
@@ -121,22 +109,22 @@ describe('notifications between processes', () => {
     }
     const broker = recordingBroker()
     const holder = relays.start(broker, holderWorld, withoutNotifications)
-    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    await eventually(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
     const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
 
     await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
     await until(holderWorld, () => broker.sent.length === 2)
 
-    await waitFor(async () => (await outboxSize(database)) === 0)
+    await eventually(async () => (await outboxSize(database)) === 0)
   })
 
   test('a disconnected listener reconnects automatically', async () => {
     relays.start(recordingBroker(), manualWorld(), one)
-    await waitFor(async () => (await listeners()).length === 1)
+    await eventually(async () => (await listeners()).length === 1)
     const [pid] = await listeners()
 
     await database.query('select pg_terminate_backend($1)', [pid])
 
-    await waitFor(async () => (await listeners()).some((each) => each !== pid))
+    await eventually(async () => (await listeners()).some((each) => each !== pid))
   })
 })

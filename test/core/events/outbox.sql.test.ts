@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { setImmediate as turn } from 'node:timers/promises'
 import { writeEvents } from '../../../packages/holdfast/src/execution/outbox/writer.ts'
 import { executeCommand } from '../../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { engines } from '../../support/databases.ts'
@@ -13,6 +12,7 @@ import {
   createTestContext,
   outboxSize,
 } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const placed = (key: string, n: number) => ({ event: 'placed', key, payload: { key, n } })
 
@@ -24,14 +24,8 @@ for (const engine of engines) {
     createTestContext({ system, service }, { world: manualWorld(), database })
 
   async function waitForLockWaiter(shouldStop: () => boolean): Promise<void> {
-    for (let polls = 0; polls < 2_000; polls += 1) {
-      const { rows } = await database.query(
-        `select 1 from pg_locks where locktype = 'advisory' and not granted`,
-      )
-      if (rows.length > 0 || shouldStop()) return
-      await turn()
-    }
-    assert.fail('no transaction is waiting for the lock on the key')
+    const waiters = `select 1 from pg_locks where locktype = 'advisory' and not granted`
+    await eventually(async () => (await database.query(waiters)).rowCount > 0 || shouldStop())
   }
 
   /**

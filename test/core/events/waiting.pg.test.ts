@@ -18,6 +18,7 @@ import type { Release } from '../../../packages/holdfast/src/execution/work/inde
 import { postgres } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, queueOutbox, storedEvent } from '../../support/event-relays.ts'
 import { clear, eventDatabase, outboxSize } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 type Writer = (database: Database) => Promise<unknown>
 
@@ -65,7 +66,7 @@ async function race(first: Writer, second: Writer): Promise<void> {
     running = outsideTransaction(() => second(database)).finally(() => (hasEnded = true))
     const isSettled = async (): Promise<boolean> =>
       hasEnded || (await database.query('select from pg_locks where not granted')).rowCount > 0
-    while (!(await outsideTransaction(isSettled)));
+    await eventually(() => outsideTransaction(isSettled))
   })
   await running
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import type { AuditEntry } from '../../../packages/holdfast/src/db/index.ts'
 import type { OperationResults } from '../../../packages/holdfast/src/features/index.ts'
 import { bucketOf } from '../../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { eventually } from '../../chaos/console-process.ts'
+import { eventually } from '../../support/eventually.ts'
 import { declareOffice } from './desk/office.ts'
 import type { DeskDatabases, Office } from './rig.ts'
 

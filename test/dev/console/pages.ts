@@ -2,7 +2,8 @@
  * The address of every view of the console, for the accessibility test and the screenshots.
  */
 import type { Page } from 'playwright-core'
-import { eventually, type RunningMarket } from './running-market.ts'
+import { eventually } from '../../support/eventually.ts'
+import { type RunningMarket } from './running-market.ts'
 
 /** The edge that the tests and the screenshots break. */
 export const AUTHORIZE_EDGE = 'orders>payments.authorize'
@@ -10,11 +11,13 @@ export const AUTHORIZE_EDGE = 'orders>payments.authorize'
 /** Returns addresses by name. It waits until `AUTHORIZE_EDGE` has failed and a workflow is compensated. */
 export async function listViews(market: RunningMarket): Promise<Readonly<Record<string, string>>> {
   const edge = AUTHORIZE_EDGE
-  const { traceId } = await eventually(async () =>
-    (await market.api('GET /api/traces', { edge, status: 'error' })).items.at(-1),
+  const { traceId } = await eventually(
+    async () =>
+      (await market.api('GET /api/traces', { edge, status: 'error' })).items.at(-1) ?? false,
   )
   const { service, name, id } = await eventually(
-    async () => (await market.api('GET /api/workflows', { status: 'compensated' })).items[0],
+    async () =>
+      (await market.api('GET /api/workflows', { status: 'compensated' })).items[0] ?? false,
   )
   const lists = [
     'map',

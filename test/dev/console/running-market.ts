@@ -7,7 +7,6 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { openDevIssuer } from 'holdfast-dev/tokens'
 import { market } from '../../../examples/market/system.ts'
 import { buildConsole } from '../../../packages/console/build.ts'
@@ -97,22 +96,4 @@ export async function callApi<Response>(
   const text = await response.text()
   assert.ok(response.ok, `${name}: ${response.status} ${text}`)
   return JSON.parse(text)
-}
-
-/** Repeats `attempt` until it neither throws nor returns `undefined` or `false`. */
-export async function eventually<Value>(
-  attempt: () => Promise<Value | undefined | false>,
-): Promise<Value> {
-  const untilMs = performance.now() + TIMEOUT_MS
-  let cause: unknown
-  while (performance.now() < untilMs) {
-    try {
-      const value = await attempt()
-      if (value !== undefined && value !== false) return value
-    } catch (error) {
-      cause = error
-    }
-    await sleep(200)
-  }
-  throw new Error(`Timed out waiting for ${String(attempt)}`, { cause })
 }

@@ -10,8 +10,8 @@ import { conduit } from '../../../examples/conduit/system.ts'
 import { generateNginxRoutes } from '../../../packages/dev/src/deploy/index.ts'
 import { installServers } from '../../../tools/test/install-servers.ts'
 import { postgresServers } from '../../../tools/test/servers.ts'
+import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
 import { marketIssuer } from '../../support/market-tokens.ts'
 import { startNginx } from '../../support/nginx-server.ts'
 import { COMPILE_CACHE } from '../../support/node-options.ts'
@@ -103,9 +103,10 @@ export async function startProcess(
     await exited
   })
   const origin = `http://127.0.0.1:${port}`
-  await waitFor(`${origin} is ready`, async () => {
-    assert.equal(child.exitCode, null, 'the process has exited. Set TEST_LOGS=1 to see its log')
+  await eventually(async () => {
+    if (child.exitCode !== null) return true
     return (await fetch(`${origin}/readyz`).catch(() => undefined))?.ok === true
-  })
+  }, `${origin} is ready`)
+  assert.equal(child.exitCode, null, 'the process has exited. Set TEST_LOGS=1 to see its log')
   return origin
 }

@@ -15,7 +15,7 @@ import { scenario as ofBank } from '../../../examples/bank/bank.sim.ts'
 import { banking } from '../../../examples/bank/system.ts'
 import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { byLevel } from '../../support/level.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
 import { findProtectedRun } from '../../support/seeds.ts'
@@ -219,9 +219,9 @@ export const scenario = {
   )
 
   assert.equal(signal, 'SIGKILL')
-  await waitFor(
-    'the server is gone',
+  await eventually(
     async () => readdirSync(folder).length === 0 && listProcesses() === '',
+    'the server is gone',
   )
 })
 

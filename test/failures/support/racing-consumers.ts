@@ -4,7 +4,6 @@
  * The naive consumer checks and then acts. The Holdfast consumer inserts the inbox row first. The
  * instances share only the database.
  */
-import assert from 'node:assert/strict'
 import {
   contract,
   service,
@@ -29,6 +28,7 @@ import {
   orders,
   createTestContext,
 } from '../../support/event-world.ts'
+import { eventually } from '../../support/eventually.ts'
 
 /** A hook that runs after the handler's write and before its commit. */
 export type BeforeCommit = (tx: SqlExecutor) => Promise<void>
@@ -57,17 +57,11 @@ export async function consumeNaively(
   })
 }
 
-/** The maximum number of times to poll `pg_locks`. */
-const MAX_POLLS = 5_000
-
 /** Resolves once the other instance is blocked on a lock that this transaction holds. */
 export const waitForBlockedPeer: BeforeCommit = async (tx) => {
   const waiting = `
     select 1 from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))`
-  for (let polls = 0; polls < MAX_POLLS; polls += 1) {
-    if ((await tx.query(waiting)).rowCount > 0) return
-  }
-  assert.fail(`The other instance was not blocked after ${MAX_POLLS} polls.`)
+  await eventually(async () => (await tx.query(waiting)).rowCount > 0)
 }
 
 /** Delivers message `n` to an instance of the Holdfast consumer. */

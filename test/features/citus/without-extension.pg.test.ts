@@ -8,7 +8,7 @@ import { account } from '../../../examples/bank/account.ts'
 import { diagnose } from '../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { start, writeMigrations } from '../../support/citus-services.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { createBank } from './payments.ts'
 
@@ -22,9 +22,9 @@ test('the service runs with ordinary tables, and doctor says so', async () => {
   for (const id of ['p1', 'p1', 'p2'])
     assert.equal((await app.post('/pay', { id }, tenant)).error, undefined)
 
-  await waitFor('both have had their effects', async () => {
+  await eventually(async () => {
     return (await app.post('/count', {}, tenant)).body === 2
-  })
+  }, 'both have had their effects')
   assert.equal((await app.post('/count', {}, 'other')).body, 0)
   const results = await diagnose(system('shop', { services: [createBank()] }), {
     DATABASE_URL: url,

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { job, workflow } from 'holdfast'
 import { connect, type TelemetryEvent } from 'holdfast/node'
 import { z } from 'zod'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { openApplication } from './rig.ts'
 import { autocommit } from '../../support/holdfast.ts'
 
@@ -103,7 +103,7 @@ test("a declaration without `run` leaves retention, duplicates and time limits t
   ])
 
   const busy = `select from hf.job where status in ('ready', 'running')`
-  await waitFor('the worker has started both', async () => (await app.rows(busy)).length === 0)
+  await eventually(async () => (await app.rows(busy)).length === 0, 'the worker has started both')
   assert.deepEqual(
     await app.rows(
       `select input::text, status, retention_ms, checkpoint->>'timeoutMs' from hf.job order by name, 1`,

@@ -14,7 +14,7 @@ import {
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 
 class Mailer {
   readonly sent: string[] = []
@@ -73,7 +73,7 @@ test("a web process enqueues, and a worker runs each module's work with the prov
   assert.equal(web.holdfast.worker, undefined)
 
   await using background = await start([root(), ...features])
-  await waitFor('both have run', () => own.sent.length === 2)
+  await eventually(() => own.sent.length === 2, 'both have run')
 
   assert.notEqual(background.holdfast.worker, undefined)
   assert.deepEqual(own.sent.toSorted(), ['ada', 'bob'])
@@ -141,9 +141,9 @@ test('`concurrencyByJob` replaces the declared limit, and the job can still enqu
 
   for (const isRepeated of [true, false, false])
     await running.holdfast.jobs.enqueue(hold, isRepeated)
-  await waitFor('three jobs run at once', () => started === 3).finally(released.resolve)
+  await eventually(() => started === 3, 'three jobs run at once').finally(released.resolve)
 
-  await waitFor('the fourth job has started', () => started === 4)
+  await eventually(() => started === 4, 'the fourth job has started')
 })
 
 test("a module's subscription receives an event that was emitted before any worker had started", async () => {
@@ -157,7 +157,7 @@ test("a module's subscription receives an event that was emitted before any work
 
   await using background = await start([root(), mail])
 
-  await waitFor('the event has arrived', () => background.app.get(Mailer).sent.includes('ada'))
+  await eventually(() => background.app.get(Mailer).sent.includes('ada'), 'the event has arrived')
 })
 
 test("a provider can be a job's `db`", async (t) => {
@@ -180,7 +180,7 @@ test("a provider can be a job's `db`", async (t) => {
   await running.holdfast.jobs.enqueue(write, '')
 
   const written = `select from writer where name = 'own'`
-  await waitFor('the job has written', async () => (await pool.query(written)).rowCount === 1)
+  await eventually(async () => (await pool.query(written)).rowCount === 1, 'the job has written')
 })
 
 test('an application without work has a client and no worker', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import { eventually } from '../../support/test-pki.ts'
+import { eventually } from '../../support/eventually.ts'
 import { callConsole, openRig } from './overview/rig.ts'
 
 const STALE = { actual: 409, message: /has changed since it was shown/ }
@@ -53,12 +53,12 @@ test('a change applies only to the state that the operator has seen', async (t) 
     workflows: runs.map(({ declared }) => declared),
   })
   const settle = () =>
-    eventually('no work is due', async () => {
+    eventually(async () => {
       const due = await rig.sql(
         `select from hf.job where status in ('ready', 'running') or wake_at <= now()`,
       )
       return due.length === 0
-    })
+    }, 'no work is due')
   const call = callConsole.bind(undefined, rig.url)
 
   /** The work fails again between the two requests. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import { eventually } from '../../chaos/console-process.ts'
+import { eventually } from '../../support/eventually.ts'
 import { openStoredWork } from './stored-work.ts'
 
 const keyed = { input: z.string(), key: (input: string) => input }

@@ -14,9 +14,9 @@ import { Pool } from 'pg'
 import postgresJs from 'postgres'
 import { postgresServers, requireServer } from '../../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { expire, grant } from '../../support/leaders/grant.ts'
 import { connect, startCandidate, write } from '../../support/leaders/rig.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { autocommit } from '../../support/holdfast.ts'
 
@@ -98,7 +98,7 @@ test('F1: a takeover waits for an open fenced transaction', async () => {
 
   let hasTakenOver = false
   const takeover = grant(url, 'b').then(() => (hasTakenOver = true))
-  await waitFor('the takeover waits or ends', async () => hasTakenOver || isBlocked(url))
+  await eventually(async () => hasTakenOver || isBlocked(url), 'the takeover waits or ends')
 
   assert.equal(hasTakenOver, false)
   await client.query('commit')
@@ -172,9 +172,9 @@ test('a running process detects a restore from a snapshot by its lower token', a
 
   await write(url, undefined, `update hf.lease set token = token - 1, holder = 'earlier'`)
 
-  await waitFor(
-    'a higher token is issued',
+  await eventually(
     async () => (await candidate.term(2)).token > before.token,
+    'a higher token is issued',
   )
   assert.ok(candidate.errors.some((each) => Object(each).code === 'HF_DB_RESTORED'))
   assert.equal(
@@ -196,7 +196,7 @@ test('acceptToken rejects lower tokens, and a higher one waits for open transact
 
   await accept('9')
   const higher = accept('10')
-  await waitFor('the higher token waits', () => isBlocked(url))
+  await eventually(() => isBlocked(url), 'the higher token waits')
   await first.query('commit')
   await higher
 

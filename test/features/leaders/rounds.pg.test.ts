@@ -15,9 +15,9 @@ import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { startCandidate, write } from '../../support/leaders/rig.ts'
 import { ledger, ledgerDatabase } from '../../support/leaders/system.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
 async function startHost(url: string, declared: Leader<typeof ledger, SqlExecutor>) {
@@ -38,7 +38,7 @@ async function startHost(url: string, declared: Leader<typeof ledger, SqlExecuto
   })
   await host.start()
   const waitForLog = (pattern: RegExp): Promise<void> =>
-    waitFor(`the log matches ${pattern}`, () => pattern.test(log.join('\n')))
+    eventually(() => pattern.test(log.join('\n')), `the log matches ${pattern}`)
   return { connections, log, waitForLog, [Symbol.asyncDispose]: () => host.drain() }
 }
 
@@ -46,7 +46,7 @@ async function waitForRenewal(url: string): Promise<void> {
   const read = async (): Promise<string> =>
     JSON.stringify(await queryOnce(url, 'select expires_at::text from hf.lease'))
   const before = await read()
-  await waitFor('the lease is renewed', async () => (await read()) !== before)
+  await eventually(async () => (await read()) !== before, 'the lease is renewed')
 }
 
 const lines = async (url: string): Promise<readonly number[]> =>
@@ -79,9 +79,9 @@ test('a campaign renews its lease while its pg pool is exhausted, and after its 
     `select pid, pg_terminate_backend(pid) ${sessions}`,
   )
   assert.ok(killed)
-  await waitFor(
-    'the campaign reconnects',
+  await eventually(
     async () => (await queryOnce(url, `select ${sessions} and pid <> ${killed.pid}`)).length > 0,
+    'the campaign reconnects',
   )
   await waitForRenewal(url)
   const other = await pool.connect()
@@ -119,7 +119,7 @@ test('D1: a failed round leaves neither rows nor a cursor, and the next process 
 
   for (const last of [3, 5]) {
     await using _ = await startHost(url, countTo(last))
-    await waitFor('the lines are written', async () => (await lines(url)).length >= last)
+    await eventually(async () => (await lines(url)).length >= last, 'the lines are written')
   }
 
   assert.deepEqual(await lines(url), [1, 2, 3, 4, 5])
@@ -146,7 +146,7 @@ test('D2: a round does not commit if its cursor has advanced since it was read',
     ),
   )
 
-  await waitFor('two lines are written', async () => (await lines(url)).length >= 2)
+  await eventually(async () => (await lines(url)).length >= 2, 'two lines are written')
 
   assert.deepEqual((await lines(url)).slice(0, 2), [1, 3])
 })
@@ -159,7 +159,7 @@ test('a stored cursor that no longer fits its schema is reported and kept', asyn
       url,
       leader('job', { every: '1h', cursor: z.int() }, () => 7),
     )
-    await waitFor('a round commits', async () => (await cursors()).length > 0)
+    await eventually(async () => (await cursors()).length > 0, 'a round commits')
   }
 
   await using host = await startHost(

@@ -8,7 +8,7 @@ import { selectRecords } from 'holdfast/reconciliation'
 import pg from 'pg'
 import { runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { insertItems, startMirror } from '../../support/reconciliation/rig.ts'
 
 const FOLDER = fileURLToPath(new URL('../../support/reconciliation/', import.meta.url))
@@ -30,11 +30,13 @@ describe('reconciliation', { concurrency: 3 }, () => {
     // Comparisons are at least a second apart, so these outlast the grace period.
     await mirror.comparisons(14).finally(() => (isLoading = false))
     await load
-    await waitFor('nothing is in flight', async () => {
+    const seen: unknown[] = []
+    await eventually(async () => {
       const states = Object.values(await mirror.states())
-      assert.ok(states.every((state) => state === 'suspected'))
+      seen.push(...states)
       return states.length === 0
-    })
+    }, 'nothing is in flight')
+    assert.ok(seen.every((state) => state === 'suspected'))
 
     assert.deepEqual(await mirror.repairs(), [])
   })
@@ -140,16 +142,16 @@ describe('reconciliation', { concurrency: 3 }, () => {
       source: `insert into item values ('again', 'a'), ('no', 'a'), ('noop', 'has no effect')`,
       copy: `insert into item values ('no', 'locked')`,
     })
-    await waitFor('all repairs are called', async () => (await mirror.repairs()).length === 2)
+    await eventually(async () => (await mirror.repairs()).length === 2, 'all repairs are called')
     await mirror.comparisons(2)
     assert.deepEqual(await mirror.states(), { no: 'refused', noop: 'ineffective' })
 
     await mirror.inCopy(`delete from item where id = 'again'`)
-    await waitFor('it is repaired again', async () => (await mirror.repairs()).length === 3)
+    await eventually(async () => (await mirror.repairs()).length === 3, 'it is repaired again')
     assert.deepEqual(await mirror.repairs(), ['again', 'again', 'noop'])
 
     await runCli(['reconcile', 'run', 'items', FOLDER, '--retry'], mirror.environment)
-    await waitFor('the repair is retried', async () => (await mirror.repairs()).length === 4)
+    await eventually(async () => (await mirror.repairs()).length === 4, 'the repair is retried')
   })
 
   test('a row as the key fails the first comparison, not the first with a second page', async () => {

@@ -1,7 +1,7 @@
 /** Tests replica routing while servers hang or fail over, and behind a pooler. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { startAddress } from '../../support/replicas/address.ts'
@@ -57,9 +57,9 @@ test('the queries that are sent to a replica that hangs are repeated on the prim
   )
 
   for (const response of responses) assert.deepEqual(response, { version: 0, code: undefined })
-  await waitFor(
-    'it is reported',
+  await eventually(
     async () => (await registers.inspect())[0]?.replicas?.[0]?.state === 'unreachable',
+    'it is reported',
   )
 })
 
@@ -82,9 +82,9 @@ test('a running service reports a write that a failover lost, and uses replicas 
   await queryOnce(promoted.url, 'create table filler as select generate_series(1, 10000)')
   address.moveTo(promoted)
   await configure(follower, 'primary_conninfo', promoted.conninfo)
-  await waitFor(
-    'commands succeed',
+  await eventually(
     async () => (await registers.call({}, 'store/write', 'other', 1)).code === undefined,
+    'commands succeed',
   )
 
   assert.equal((await registers.call(lucky, 'store/own', 'kept')).version, 1)

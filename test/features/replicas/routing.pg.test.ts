@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { checkReplicas } from '../../../packages/holdfast/src/cli/doctor/replicas.ts'
 import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
-import { waitFor } from '../../support/leaders/wait-for.ts'
+import { eventually } from '../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../support/postgres-cluster.ts'
 import {
   catchUp,
@@ -53,9 +53,9 @@ for (const [user, isolation] of [
 
     assert.equal((await registers.call(session, 'store/own', 'name')).version, 2)
     assert.equal(registers.routes.at(-1)?.reason, 'behind')
-    await waitFor(
-      'the lag is reported',
+    await eventually(
       async () => ((await registers.inspect())[0]?.replicas?.[0]?.lagMs ?? 0) > 1_000,
+      'the lag is reported',
     )
     assert.equal((await registers.call({}, 'store/bounded', 'name')).version, 2)
   })
@@ -95,7 +95,7 @@ test('the token passes an intermediate service, its cache and an event', async (
   assert.deepEqual([forger.code, other.code], ['HF_POSITION_INVALID', undefined])
 
   await registers.call({ token: forged }, 'store/announce', 'name', 2)
-  await waitFor('the event is handled', () => seen.length > 0)
+  await eventually(() => seen.length > 0, 'the event is handled')
   assert.deepEqual(seen[0], [2, 2])
 
   await registers.call(writer, 'front/write', 'name', 3)
@@ -177,9 +177,9 @@ test('a caller that was told that a workflow has completed reads what the workfl
   const session: Session = {}
 
   await registers.call(session, 'front/writeInWorkflow', 'name', 1)
-  await waitFor(
-    'the workflow completes',
+  await eventually(
     async () => (await registers.call(session, 'front/isWorkflowCompleted', 'name')).version === 1,
+    'the workflow completes',
   )
 
   assert.equal((await registers.call(session, 'store/own', 'name')).version, 1)
@@ -276,7 +276,7 @@ test('without any replica, their queries leave half of the pool to commands', as
   const reads = Array.from({ length: 20 }, async () =>
     codes.push((await registers.call({}, 'store/held', 'name')).code),
   )
-  await waitFor('the others are rejected', () => codes.length === 15 && held === 5)
+  await eventually(() => codes.length === 15 && held === 5, 'the others are rejected')
 
   const write = await registers.call({}, 'store/write', 'name', 1)
   gate.resolve()
@@ -316,13 +316,13 @@ test('a deposed primary serves a primary query with old data, and refuses a line
     strongest: 'linearizable',
     durability: 'quorum',
   })
-  await waitFor(
-    'the write succeeds',
+  await eventually(
     async () => (await deposed.call({}, 'store/write', 'name', 1)).code === undefined,
+    'the write succeeds',
   )
-  await waitFor(
-    'it is read',
+  await eventually(
     async () => (await deposed.call({}, 'store/strongest', 'name')).version === 1,
+    'it is read',
   )
 
   await pair.standby.promote()

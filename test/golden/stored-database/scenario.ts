@@ -1,15 +1,13 @@
 /** Leaves work unfinished in a database, and finishes it. As a program, it does the former and then crashes. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { serve, startWorker } from 'holdfast/node'
 import { runCli } from '../../support/command-line.ts'
+import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { LOOKALIKES, payload, send, stage } from './effects.ts'
 import { shop } from './services/system.ts'
 import { approval, booking, digest, encode, mail, onboarding, trial } from './worker/jobs.ts'
-
-const WAIT_MS_MAX = 60_000
 
 /** The only statement here that depends on Holdfast's current tables. */
 const UNFINISHED = `
@@ -129,27 +127,17 @@ async function readEffects(): Promise<readonly string[]> {
 }
 
 async function waitForEffect(what: string): Promise<string> {
-  return retry(
+  return eventually(
     async () => (await readEffects()).find((line) => line.startsWith(what)) ?? assert.fail(what),
   )
 }
 
 async function waitForWork(expected: readonly string[]): Promise<void> {
-  await retry(async () => {
+  await eventually(async () => {
     const rows = await queryOnce<{ name: string; status: string }>(stage.url, UNFINISHED)
     const found = rows.map(({ name, status }) => `${name} ${status}`).toSorted()
     assert.deepEqual(found, expected, `The unfinished work is ${JSON.stringify(rows)}`)
   })
-}
-
-async function retry<T>(check: () => Promise<T>): Promise<T> {
-  for (const endMs = performance.now() + WAIT_MS_MAX; ; await sleep(200)) {
-    try {
-      return await check()
-    } catch (error) {
-      if (performance.now() > endMs) throw error
-    }
-  }
 }
 
 if (import.meta.main) {

@@ -4,17 +4,14 @@
 import assert from 'node:assert/strict'
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { VERSION } from '../../../packages/create-holdfast/src/manifest.ts'
+import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { runSql } from '../../support/managed-postgres.ts'
 import { startPostgres } from '../../support/postgres-server.ts'
 import { emptyProject, type Program, type Project, ROOT } from '../project.ts'
 
 const APPS = join(import.meta.dirname, 'apps')
-
-/** Longer than a lease, which a new worker must wait for after a crash. */
-const WAIT_MS_MAX = 120_000
 
 /** The tarball of the development tools, for `install`. */
 export const DEV_PACKAGE = `'${ROOT}/holdfast-dev-${VERSION}.tgz'`
@@ -46,11 +43,7 @@ export async function checkProgram(project: Project, command: string, url: strin
   const origin = `http://127.0.0.1:${PORT}`
   let latest: Program | undefined
   const until = async (what: string, isTrue: () => Promise<unknown>): Promise<void> => {
-    for (const endMs = performance.now() + WAIT_MS_MAX; !(await isTrue()); await sleep(100))
-      assert.ok(
-        performance.now() < endMs,
-        `Timed out while waiting for ${what}:\n${latest?.output()}`,
-      )
+    await eventually(async () => assert.ok(await isTrue(), latest?.output()), what)
   }
   const waitForRow = async (table: string, name: string): Promise<void> =>
     until(name, async () => (await runSql(url, `select from ${table} where name = '${name}'`))[0])

@@ -5,7 +5,7 @@
  * the instance, ends the outage, and expects each effect once. It does so in both directions, and with both versions.
  */
 import assert from 'node:assert/strict'
-import { eventually } from '../../chaos/console-process.ts'
+import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { startPostgres } from '../../support/postgres-server.ts'

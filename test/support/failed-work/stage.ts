@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { type RunningWorker, startWorker } from 'holdfast/node'
 import pg from 'pg'
+import { eventually } from '../eventually.ts'
 import { freePorts } from '../free-ports.ts'
-import { eventually } from '../test-pki.ts'
 import { digest, letter, payout, review } from './jobs.ts'
 
 /** The project's folder, for the command line. */
@@ -44,10 +44,10 @@ export async function scrapeNewWorker(databaseUrl: string): Promise<string> {
     (each) => each.drain(),
   )
   let scraped = ''
-  await eventually('the database has been measured', async () => {
+  await eventually(async () => {
     scraped = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
     return /^holdfast_database_up.* 1$/m.test(scraped)
-  })
+  }, 'the database has been measured')
   return scraped
 }
 

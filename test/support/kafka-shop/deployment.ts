@@ -8,9 +8,10 @@ import { join } from 'node:path'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { Pool } from 'pg'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
-import { byKey, waitUntil } from '../broker-rig.ts'
+import { byKey } from '../broker-rig.ts'
 import { type CliResult, runCli } from '../command-line.ts'
 import { freshPostgresUrl } from '../databases.ts'
+import { eventually } from '../eventually.ts'
 import { declareShop, type ShopOptions, type Step } from './system.ts'
 
 /** The databases and the instances of one shop. */
@@ -72,15 +73,17 @@ export class Deployment {
 
   /** Waits for at least `count` effects, and returns all of them by key, in order. */
   async seen(count: number): Promise<ReturnType<typeof byKey>> {
-    await waitUntil(`${count} effects`, async () => (await this.count()) >= count)
+    await eventually(async () => (await this.count()) >= count, `${count} effects`)
     return byKey((await this.ledger.query<Step>('select key, n from seen order by place')).rows)
   }
 
   async waitForError(pattern: RegExp): Promise<void> {
-    await waitUntil(String(pattern), () =>
-      this.telemetry.some(
-        (each) => each.type === 'error' && pattern.test(`${each.code} ${String(each.error)}`),
-      ),
+    await eventually(
+      () =>
+        this.telemetry.some(
+          (each) => each.type === 'error' && pattern.test(`${each.code} ${String(each.error)}`),
+        ),
+      String(pattern),
     )
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast/leaders'
 import { campaign, type CampaignOptions, fence } from 'holdfast/node'
 import { Client } from 'pg'
-import { waitFor } from './wait-for.ts'
+import { eventually } from '../eventually.ts'
 
 /** A process that campaigns, and whose work waits for its signal. */
 export interface Candidate extends AsyncDisposable {
@@ -27,7 +27,7 @@ export async function startCandidate(options: CampaignOptions): Promise<Candidat
     terms,
     errors,
     async term(count) {
-      await waitFor(`term ${count} begins`, () => terms.length >= count)
+      await eventually(() => terms.length >= count, `term ${count} begins`)
       return terms.at(-1)?.lease ?? assert.fail()
     },
     stop: () => running.stop(),

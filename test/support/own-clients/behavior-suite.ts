@@ -8,7 +8,7 @@ import { Pool } from 'pg'
 import { z } from 'zod'
 import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
 import { runInTransaction } from '../../../packages/holdfast/src/db/index.ts'
-import { waitFor } from '../leaders/wait-for.ts'
+import { eventually } from '../eventually.ts'
 import { startCommitProxy } from './commit-proxy.ts'
 import { commitsOf, nest, type OpenClient, type OwnClient } from './own-client.ts'
 
@@ -94,9 +94,9 @@ export async function testBehavior(
     const { id } = await worker.jobs.enqueue(declared, undefined)
     const text = `select status, error from hf.job where id = $1 and (expires_at is not null or status = 'parked')`
     let row: { status: string; error: string | null } | undefined
-    await waitFor(
-      'the job has ended',
+    await eventually(
       async () => (row = (await pool.query(text, [id])).rows[0]) !== undefined,
+      'the job has ended',
     )
     assert.ok(row)
     return row
@@ -203,7 +203,7 @@ export async function testBehavior(
                 }),
               )
 
-              await waitFor('the error is reported', async () => reported.has(error))
+              await eventually(async () => reported.has(error), 'the error is reported')
               await worker.settle()
               assert.deepEqual([row, await orders()], [COMPLETED, ['once']])
             },
@@ -310,11 +310,12 @@ export async function testBehavior(
               [row, ...results],
               [COMPLETED, '`read` tried to write or to lock rows', true, false, 'scheduled'],
             )
-            await waitFor('the run has completed', async () => {
+            const { stuckReason } = await eventually(async () => {
               const found = await worker.workflows.get(flow, id)
-              assert.equal(found?.stuckReason, undefined)
-              return found?.status === 'completed'
-            })
+              if (found === undefined) return false
+              return (found.status === 'completed' || found.stuckReason !== undefined) && found
+            }, 'the run has completed')
+            assert.equal(stuckReason, undefined)
             assert.deepEqual(await orders(), [id])
           },
         )

@@ -7,7 +7,7 @@ import { after, describe, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { connect, startWorker } from 'holdfast/node'
 import { Pool } from 'pg'
-import { waitFor } from '../leaders/wait-for.ts'
+import { eventually } from '../eventually.ts'
 import { NODE_FLAGS } from '../node-options.ts'
 import { markCommit, startCommitProxy } from './commit-proxy.ts'
 import type { OwnClient } from './own-client.ts'
@@ -69,14 +69,11 @@ export async function testFaults(module: URL, url: string): Promise<void> {
 
   async function finish(): Promise<void> {
     await (worker ??= startWorker({ ...lists, environment, lease: '5s', concurrency: 200 }))
-    await waitFor('all work has ended', async () => {
+    const unfinished = await eventually(async () => {
       const { rows } = await pool.query(UNFINISHED)
-      assert.deepEqual(
-        rows.filter(({ status }) => status === 'parked'),
-        [],
-      )
-      return rows.length === 0
-    })
+      return rows.every(({ status }) => status === 'parked') && rows
+    }, 'all work has ended')
+    assert.deepEqual(unfinished, [])
   }
 
   /** Runs the cases with a fault in the first attempt of each transaction. */
@@ -100,7 +97,7 @@ export async function testFaults(module: URL, url: string): Promise<void> {
     let output = ''
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
     try {
-      await waitFor(`every transaction has stopped ${stop} its commit`, () => isReady(output))
+      await eventually(() => isReady(output), `every transaction has stopped ${stop} its commit`)
     } finally {
       child.kill('SIGKILL')
       await exited
@@ -151,7 +148,7 @@ export async function testFaults(module: URL, url: string): Promise<void> {
     test('a cancellation during the transaction leaves no write', async () => {
       const chosen = cases.filter(({ kind }) => ['complete', 'transaction', 'step'].includes(kind))
       const cancel = async (each: Case): Promise<void> => {
-        await waitFor('the ID is known', () => each.job === undefined || ids.has(each))
+        await eventually(() => each.job === undefined || ids.has(each), 'the ID is known')
         if (each.job) await holdfast.jobs.cancel(each.job, ids.get(each) ?? '')
         if (each.workflow) await holdfast.workflows.cancel(each.workflow, 'canceled')
       }

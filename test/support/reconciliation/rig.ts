@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
 import type { ReconciliationStatus } from '../../../packages/holdfast/src/model/index.ts'
 import { freshPostgresUrl } from '../databases.ts'
-import { waitFor } from '../leaders/wait-for.ts'
+import { eventually } from '../eventually.ts'
 import { queryOnce } from '../postgres-cluster.ts'
 import { createMirror, type MirrorOptions } from './system.ts'
 
@@ -62,17 +62,17 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
     async comparisons(count: number): Promise<void> {
       for (let done = 0; done < count; done += 1) {
         const before = await finishedAt()
-        await waitFor('a comparison ends', async () => (await finishedAt()) !== before)
+        await eventually(async () => (await finishedAt()) !== before, 'a comparison ends')
       }
     },
     /** Waits for a status, and returns it. */
     async status(isWanted: (status: ReconciliationStatus) => boolean) {
       let found: ReconciliationStatus | undefined
-      await waitFor('the reconciliation has the expected status', async () => {
+      await eventually(async () => {
         const snapshots = await running.inspect()
         found = snapshots.flatMap(({ database }) => database?.reconciliations ?? [])[0]
         return found !== undefined && isWanted(found)
-      })
+      }, 'the reconciliation has the expected status')
       return found
     },
     [Symbol.asyncDispose]: () => running.drain(),

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { appendFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { eventually } from '../eventually.ts'
 import { freePorts } from '../free-ports.ts'
-import { waitFor } from '../leaders/wait-for.ts'
 import { queryOnce } from '../postgres-cluster.ts'
 import { createPostgresDirectory } from '../postgres-server.ts'
 
@@ -26,7 +26,7 @@ export interface ReplicatedCluster extends AsyncDisposable {
 
 /** Returns when a query has a row. */
 export async function untilRow({ url }: Server, text: string): Promise<void> {
-  await waitFor(text, async () => (await queryOnce(url, text)).length > 0)
+  await eventually(async () => (await queryOnce(url, text)).length > 0, text)
 }
 
 /** Changes a setting, and returns when new sessions see it. */

@@ -1,7 +1,7 @@
 /** Runs the system of the replica tests, and calls it as a client that keeps a position token. */
 import { serve } from 'holdfast/node'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
-import { waitFor } from '../leaders/wait-for.ts'
+import { eventually } from '../eventually.ts'
 import { createRegisters, type Variant } from './system.ts'
 
 /** A caller. Without `token`, its requests have none. */
@@ -72,10 +72,10 @@ export async function startRegisters(
     routes,
     inspect: async () => running.inspect(),
     untilReplicaServes: async (session, path) =>
-      waitFor(`a replica serves ${path}`, async () => {
+      eventually(async () => {
         const { code } = await call({ ...session }, path, 'any')
         return code === undefined && routes.at(-1)?.replica !== undefined
-      }),
+      }, `a replica serves ${path}`),
     [Symbol.asyncDispose]: async () => running.drain(),
   }
 }

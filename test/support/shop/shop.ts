@@ -18,8 +18,8 @@ import type { System } from 'holdfast'
 import { acceptToken } from 'holdfast/leaders'
 import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { z } from 'zod'
+import { eventually } from '../eventually.ts'
 import { queryOnce } from '../postgres-cluster.ts'
-import { waitFor } from '../leaders/wait-for.ts'
 
 const Order = z.object({ id: z.string() })
 
@@ -123,7 +123,7 @@ export async function place({ origin }: RunningSystem, id: string): Promise<void
 
 /** Waits until the query returns a row. */
 export async function waitForRow(url: string, text: string): Promise<void> {
-  await waitFor(text, async () => (await queryOnce(url, text)).length > 0)
+  await eventually(async () => (await queryOnce(url, text)).length > 0, text)
 }
 
 /** Waits until the order's event is booked and its workflow has run, with their SQL unchanged. */

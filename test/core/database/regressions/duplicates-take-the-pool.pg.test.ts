@@ -5,7 +5,7 @@ import { command, contract, service, sql, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 
 const COPIES = 12
@@ -77,10 +77,10 @@ for (const isolation of ['read committed', 'serializable'] as const) {
       const keys = Array.from({ length: COPIES }, (_, n) => keyOf(n))
       const distinct = [...new Set(keys)]
       const originals = distinct.map((id) => post(rig[instance], id))
-      await waitFor('the originals run', () => rig.runs.length === distinct.length)
+      await eventually(() => rig.runs.length === distinct.length, 'the originals run')
       rig.arrived.length = 0
       const duplicates = keys.map((id) => post(rig.small, id))
-      await waitFor('the duplicates arrive', () => rig.arrived.length >= COPIES)
+      await eventually(() => rig.arrived.length >= COPIES, 'the duplicates arrive')
 
       const other = await post(rig.small, 'other')
       const blocked = await queryOnce(

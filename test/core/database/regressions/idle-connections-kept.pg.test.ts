@@ -9,7 +9,7 @@ import { connect } from 'holdfast/node'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import {
   confirmation,
@@ -43,7 +43,7 @@ const isProbe = (text: string): boolean =>
 /** Waits for a probe on behalf of the relay, the job worker and the scheduler. */
 async function waitUntilAsleep({ orders: url }: ShopUrls): Promise<void> {
   const start = statementsOf(url).length
-  await waitFor('all workers sleep', () => statementsOf(url).slice(start).some(isProbe))
+  await eventually(() => statementsOf(url).slice(start).some(isProbe), 'all workers sleep')
 }
 
 describe('an idle service', { concurrency: true }, () => {

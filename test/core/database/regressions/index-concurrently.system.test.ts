@@ -10,9 +10,9 @@ import {
   type Database,
   migrate,
 } from '../../../../packages/holdfast/src/db/index.ts'
-import { engines, freshPostgresUrl, postgres } from '../../../support/databases.ts'
+import { engines, freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { connect } from '../../../support/leaders/rig.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
 import { column, numbered, open, script } from '../../../support/migrating.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 
@@ -163,7 +163,7 @@ for (const route of ['directly', 'through PgBouncer']) {
       return migrate(stack.use(open(pool)), numbered(TABLE, logged(INDEX)))
     })
     const waiters = `select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'`
-    await waitFor('an instance waits', async () => (await column(observer, waiters)).length > 0)
+    await eventually(async () => (await column(observer, waiters)).length > 0, 'an instance waits')
     await writer.query('commit')
 
     assert.equal((await Promise.all(starts)).flatMap(({ applied }) => applied).length, 1)
@@ -178,7 +178,7 @@ test('P3: an instance rebuilds the invalid index of one that crashed', async () 
   await migrate(database, numbered(TABLE))
   await using writer = await blockBuilds(url)
   const crashed = assert.rejects(migrate(database, files), { code: 'HF_DB_UNREACHABLE' })
-  await waitFor('the index exists', async () => (await indexes(database)).length > 0)
+  await eventually(async () => (await indexes(database)).length > 0, 'the index exists')
   await column(database, `select pg_terminate_backend(pid) from (${BUILDER}) as builder`)
   await crashed
   await writer.query('commit')

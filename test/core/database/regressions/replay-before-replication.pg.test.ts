@@ -6,7 +6,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import {
   connectPostgres,
@@ -36,6 +35,7 @@ import {
 } from '../../../../packages/holdfast/src/events/envelope/envelope.ts'
 import { deleteAndFetch } from '../../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { incomingRequest, createTestContext } from '../../../support/event-world.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../../support/postgres-cluster.ts'
 
 const Item = z.object({ id: z.string() })
@@ -149,10 +149,13 @@ const WAITING_FOR_STANDBY = `from pg_stat_activity where wait_event = 'SyncRep'`
 
 /** Returns once that many commits wait for the standby, or once `work` has ended without waiting. */
 async function untilWaiting(count: number, work: Promise<unknown>): Promise<void> {
-  const hasEnded = work.then(() => true)
-  while ((await queryOnce(primary.url, `select ${WAITING_FOR_STANDBY}`)).length < count) {
-    if (await Promise.race([hasEnded, sleep(20, false)])) return
-  }
+  let hasEnded = false
+  const markEnded = (): boolean => (hasEnded = true)
+  work.then(markEnded, markEnded)
+  await eventually(
+    async () =>
+      hasEnded || (await queryOnce(primary.url, `select ${WAITING_FOR_STANDBY}`)).length >= count,
+  )
 }
 
 const LONG_MS = 30_000

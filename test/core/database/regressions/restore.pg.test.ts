@@ -17,8 +17,8 @@ import {
 } from '../../../../packages/holdfast/src/db/index.ts'
 import { findServer, postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { startCandidate } from '../../../support/leaders/rig.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { column, numbered, open, script } from '../../../support/migrating.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
@@ -66,7 +66,7 @@ async function statusOf(url: string): Promise<string> {
 /** Tokens count seconds, and a real restore takes longer than these. */
 async function waitUntilClockPasses(token: bigint): Promise<void> {
   const epochMs = Date.UTC(2025, 0) + (Number(token >> 32n) + 1) * 1_000
-  await waitFor('the clock passes the token', () => Date.now() > epochMs)
+  await eventually(() => Date.now() > epochMs, 'the clock passes the token')
 }
 
 test('after a dump is restored into another cluster, no event is repeated or dropped', async () => {

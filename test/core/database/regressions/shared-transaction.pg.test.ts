@@ -28,6 +28,7 @@ import {
 } from '../../../../packages/holdfast/src/events/envelope/envelope.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { incomingRequest, createTestContext } from '../../../support/event-world.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 
 const SCHEMA = `
@@ -214,7 +215,7 @@ test("an event handler's row locks are released before the next event starts", a
   })
   await holdsA.promise
   const delivered = deliver(['b', 'a'].map((name) => ({ id: newId(), statements: [update(name)] })))
-  while ((await database.query(isWaiting)).rowCount === 0) continue
+  await eventually(async () => (await database.query(isWaiting)).rowCount > 0)
   secondEventWaits.resolve()
 
   await Promise.all([assert.doesNotReject(transfer), delivered])

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
 import {
@@ -39,6 +38,7 @@ import {
   outboxSize,
   type Step,
 } from '../../../support/event-world.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { noDatabase } from '../../../support/manual-services.ts'
 import { MemoryBroker } from '../../../support/memory-queues.ts'
 
@@ -47,13 +47,6 @@ const POOL_SIZE = 20
 const inventory = contract('inventory', {})
 
 const url = await freshPostgresUrl()
-
-async function waitFor(isDone: () => boolean | Promise<boolean>): Promise<void> {
-  for (let polls = 0; !(await isDone()); polls += 1) {
-    assert.ok(polls < 4_000, 'the condition never held')
-    await pause(5)
-  }
-}
 
 /** Counts the handlers that are running, and holds them until it is opened. */
 class Gate {
@@ -136,7 +129,7 @@ async function startEdge(
     warnings,
     pools: running.map(({ database }) => database),
     emit: (steps: readonly Step[]) => emitSteps(context, 'placed', steps),
-    drain: () => waitFor(async () => (await outboxSize(source)) === 0),
+    drain: () => eventually(async () => (await outboxSize(source)) === 0),
   }
 }
 
@@ -204,7 +197,7 @@ for (const [name, peak, declare, { events = 40, ...options }] of CASES) {
     const { emit, drain } = await startEdge(t, declare(gate), options)
 
     await emit(distinctKeys(events))
-    await waitFor(() => gate.running >= peak)
+    await eventually(() => gate.running >= peak)
     gate.open()
     await drain()
 
@@ -218,7 +211,7 @@ test('a concurrency above the pool size leaves connections for requests', async 
   const { emit, drain, pools } = await startEdge(t, plain(gate, { concurrency: 64 }))
 
   await emit(distinctKeys(60))
-  await waitFor(() => gate.running >= 19)
+  await eventually(() => gate.running >= 19)
   const request = { timeoutMs: 10_000, share: { operation: 'request', account: 'acme' } }
   const runningMeanwhile = await pools[0]?.transaction(request, async (tx) => {
     await tx.query('select 1')

@@ -18,7 +18,8 @@ import { writeEvents } from '../../../../packages/holdfast/src/execution/outbox/
 import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
 import { findOrphanedWork } from '../../../../packages/holdfast/src/execution/work/index.ts'
-import { Deployment, eventually, release } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { Deployment, release } from '../../../support/releases.ts'
 
 const none = release()
 const placed = release('placed')

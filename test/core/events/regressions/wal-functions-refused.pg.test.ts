@@ -8,7 +8,8 @@ import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.t
 import { createLeaseStore } from '../../../../packages/holdfast/src/db/leases/index.ts'
 import type { Database } from '../../../../packages/holdfast/src/db/index.ts'
 import { incomingRequest, manualWorld } from '../../../support/event-world.ts'
-import { Deployment, eventually, release } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { Deployment, release } from '../../../support/releases.ts'
 
 const placed = release('placed')
 

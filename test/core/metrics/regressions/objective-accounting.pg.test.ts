@@ -24,7 +24,7 @@ import { serve, type TelemetryEvent } from 'holdfast/node'
 import { Client } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { eventually } from '../../../support/test-pki.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const TOKEN = 'w'.repeat(32)
 const HEADERS = { 'content-type': 'application/json', authorization: `Bearer ${TOKEN}` }
@@ -106,7 +106,7 @@ test('a client that never finishes its body does not use up the budget', async (
   const upload = request(`${running.origin}/notes`, { method: 'POST', headers })
 
   upload.on('error', () => {}).write('{')
-  await eventually('the request ends', () => ofType('request.completed').length > 0)
+  await eventually(() => ofType('request.completed').length > 0, 'the request ends')
   upload.destroy()
 
   const [completed] = ofType('request.completed')
@@ -144,22 +144,26 @@ test('a redriven dead letter and the event behind it are still late', async (t) 
   await post(`${running.origin}/notes`, { id: 'dead' })
   await post(`${running.origin}/notes`, { id: 'behind' })
   const selection = { service: 'notes', edge: 'notes>archive' }
-  await eventually('the event is a dead letter', async () =>
-    (await post(`${running.adminOrigin}/v1/deadLetters.preview`, selection)).includes('"count":1'),
+  await eventually(
+    async () =>
+      (await post(`${running.adminOrigin}/v1/deadLetters.preview`, selection)).includes(
+        '"count":1',
+      ),
+    'the event is a dead letter',
   )
   const client = new Client(url)
   await client.connect()
   // Until the relay's next pass, the second event is still in the outbox, where it would not be aged.
   await eventually(
-    'the second event waits behind it',
     async () => (await client.query('select from hf.waiting_event')).rowCount === 2,
+    'the second event waits behind it',
   )
   await client.query(`update hf.waiting_event set enqueued_at = enqueued_at - interval '2 days'`)
   await client.end()
 
   isBroken = false
   await post(`${running.adminOrigin}/v1/deadLetters.redrive`, selection)
-  await eventually('both events are delivered', () => ofType('event.delivered').length === 2)
+  await eventually(() => ofType('event.delivered').length === 2, 'both events are delivered')
 
   assert.deepEqual(ofType('event.delivered').map(judge), ['bad', 'bad'])
 })

@@ -11,8 +11,8 @@ import { dirname, resolve } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { freePorts } from '../../../support/free-ports.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
 import { type Site, startNginx } from '../../../support/nginx-server.ts'
 import { project } from '../../../support/sim-project.ts'
 import { createCa, issueFor, SecretVolumes } from '../../../support/test-pki.ts'
@@ -59,7 +59,7 @@ async function statusOf(url: string, method = 'GET'): Promise<number | 'refused'
 }
 
 const until = (path: string, port: number): Promise<void> =>
-  waitFor(path, async () => (await statusOf(`http://127.0.0.1:${port}${path}`)) === 200)
+  eventually(async () => (await statusOf(`http://127.0.0.1:${port}${path}`)) === 200, path)
 
 async function deploy(t: TestContext, stack: AsyncDisposableStack) {
   const files = await project(t, {

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict'
 import { userInfo } from 'node:os'
 import { test } from 'node:test'
-import { eventually } from '../../../chaos/console-process.ts'
 import { startOffice } from '../rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 test('a comparison that is requested on the command line is audited, with its limit', async () => {
   await using started = await startOffice(false)

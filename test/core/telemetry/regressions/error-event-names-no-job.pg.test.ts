@@ -5,7 +5,7 @@ import { contract, event, job, schedule, subscribe, workflow } from 'holdfast'
 import { type ErrorContext, startWorker } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { eventually } from '../../../support/test-pki.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { runWithSentry } from './claims/run-with-sentry.ts'
 
 const thrown = new RangeError('The account is locked.')
@@ -75,7 +75,7 @@ test('`onError` names every kind of work, and its own failures change nothing', 
   for (const input of ['throw', 'fail', 'bug', 'abort'])
     await worker.workflows.start(claim, input, { tenant: 'acme' })
   for (const input of ['throw', 'fail']) await worker.emit(claims.filed, input)
-  await eventually('all work has failed', () => reports.length >= 12)
+  await eventually(() => reports.length >= 12, 'all work has failed')
   await worker.settle()
 
   const summaries = reports.map(({ kind, name, step = '-', attempt = '-', error, code }) =>

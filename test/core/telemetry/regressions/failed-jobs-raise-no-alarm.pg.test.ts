@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { letter } from '../../../support/failed-work/jobs.ts'
 import { failOnce, FOLDER, query, start } from '../../../support/failed-work/stage.ts'
-import { eventually } from '../../../support/test-pki.ts'
 
 test('the alerts and the dashboard cover failed work and failing schedules', async () => {
   for (const kind of ['alerts', 'dashboards']) {
@@ -33,14 +33,14 @@ test('failed work is reported, and a rejected run is not', async (t) => {
     return out + errors
   }
   const awaitAlarms = (names: string): Promise<unknown> =>
-    eventually(`the recent failures are '${names}'`, async () => {
+    eventually(async () => {
       const [snapshot] = await worker.inspect()
       return (
         snapshot?.database?.jobs
           ?.flatMap((each) => (each.recentFailures > 0 ? each.job : []))
           .join() === names
       )
-    })
+    }, `the recent failures are '${names}'`)
 
   await t.test('the incident report has each error', async () => {
     const text = await report()

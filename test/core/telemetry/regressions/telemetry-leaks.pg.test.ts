@@ -25,7 +25,7 @@ import { type LogRecord, serve, wrap } from 'holdfast/node'
 import { z } from 'zod'
 import { redactFields } from '../../../../packages/holdfast/src/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { eventually } from '../../../support/test-pki.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const EMAIL = 'ada@x.test'
 const READ_TOKEN = 'r'.repeat(32)
@@ -111,9 +111,10 @@ test('failing workflows and dead letters show no payload to the log or a read-on
 
   await post(`${running.origin}/users`, { id: 'orm', email: `orm.${EMAIL}` })
   await post(`${running.origin}/users`, { id: 'json', email: EMAIL })
-  await eventually('both workflows have failed', () => hasFailed('orm') && hasFailed('json'))
-  await eventually('both events are dead letters', async () =>
-    (await admin('deadLetters.preview', { edge: 'users>mail' })).includes('"count":2'),
+  await eventually(() => hasFailed('orm') && hasFailed('json'), 'both workflows have failed')
+  await eventually(
+    async () => (await admin('deadLetters.preview', { edge: 'users>mail' })).includes('"count":2'),
+    'both events are dead letters',
   )
 
   const texts = {

@@ -6,9 +6,9 @@ import { promisify } from 'node:util'
 import { type FinishedSpan, startWorker } from 'holdfast/node'
 import { startCollector } from '../../../support/collector.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { registerSdk } from '../../../support/opentelemetry-sdk.ts'
 import { assertComplete, pathsTo } from '../../../support/spans.ts'
-import { eventually } from '../../../support/test-pki.ts'
 import { claim, letter, subscriptions } from './claims/work.ts'
 import { COMPILE_CACHE } from '../../../support/node-options.ts'
 
@@ -40,7 +40,7 @@ test("a request's trace in the web process leads to its jobs, steps and events",
     ['--conditions=holdfast-src', program, collector.origin],
     { env: { ...COMPILE_CACHE, ...environment } },
   )
-  await eventually('two jobs, three runs and two events have ended', () => ended >= 7)
+  await eventually(() => ended >= 7, 'two jobs, three runs and two events have ended')
   await worker.drain()
   await sdk.flush()
 

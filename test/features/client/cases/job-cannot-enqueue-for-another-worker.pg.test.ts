@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { openApplication } from '../rig.ts'
 
 test('jobs, steps and workers start the work of another worker, which inherits their tenant', async () => {
@@ -51,7 +51,10 @@ test('jobs, steps and workers start the work of another worker, which inherits t
   await worker.workflows.start(parent, undefined, { tenant: 'zeta' })
 
   const result = `select result::text from hf.job where name = 'workflow:parent' and status = 'completed'`
-  await waitFor('all has run', async () => seen.length >= 9 && (await app.rows(result)).length > 0)
+  await eventually(
+    async () => seen.length >= 9 && (await app.rows(result)).length > 0,
+    'all has run',
+  )
   assert.match(String(await app.rows(result)), /indexed/)
   assert.deepEqual(seen.toSorted(), [
     'child job zeta',

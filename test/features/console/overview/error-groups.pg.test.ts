@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import { patternSql } from '../../../../packages/holdfast/src/features/jobs/overview/error-pattern.ts'
-import { eventually } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
 
 const ONCE = { maxAttempts: 1 }

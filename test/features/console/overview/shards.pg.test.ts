@@ -1,8 +1,8 @@
 /** The overview of a sharded service, through its admin port. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eventually } from '../../../chaos/console-process.ts'
 import { startOffice } from '../../../core/operations/rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 test('the shards of a service add up, and the repair of a group is refused', async () => {
   await using started = await startOffice(true)

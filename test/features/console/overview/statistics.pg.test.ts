@@ -9,7 +9,7 @@ import {
   increment,
   percentileOf,
 } from '../../../../packages/holdfast/src/features/jobs/overview/intervals.ts'
-import { eventually } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
 
 const mail = job({

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import { eventually } from '../../../support/test-pki.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { openRig } from './rig.ts'
 
 test('`onError` receives each failed run once, and no rejected run', async (t) => {
@@ -43,8 +43,8 @@ test('`onError` receives each failed run once, and no rejected run', async (t) =
   })
   for (const each of failing) await worker.workflows.start(each, 'a')
   await eventually(
-    'all runs have ended',
     async () => (await rig.sql('select from hf.job where expires_at is null')).length === 0,
+    'all runs have ended',
   )
   await worker.drain()
 

@@ -19,9 +19,9 @@ import {
 } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { runCli } from '../../../support/command-line.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../../support/postgres-cluster.ts'
 import { startPostgres } from '../../../support/postgres-server.ts'
-import { eventually } from '../../../support/releases.ts'
 import { account, ledger, release, totals } from './ledger/system.ts'
 import { holdOpen, type Instance, pay, Rig } from './rig.ts'
 

@@ -23,7 +23,7 @@ import {
   nodeTimers,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { eventually } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { account, type ledger, selectDifferences } from './ledger/system.ts'
 

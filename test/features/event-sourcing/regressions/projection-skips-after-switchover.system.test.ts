@@ -11,7 +11,7 @@ import {
   deleteAndFetch,
   findDueEdges,
 } from '../../../../packages/holdfast/src/execution/outbox/reader.ts'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { manualWorld } from '../../../support/event-world.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
@@ -39,7 +39,7 @@ async function start(servers: Servers, name: string): Promise<string> {
 /** A request can fail on a connection that the switch has closed. */
 async function reconnect(rig: Rig, { context }: Instance): Promise<void> {
   for (const database of [rig.database, context.database])
-    await waitFor('the pool works', () => database.query('select').then(Boolean, () => false))
+    await eventually(() => database.query('select').then(Boolean, () => false), 'the pool works')
 }
 
 async function payAndProject(rig: Rig, instance: Instance): Promise<void> {
@@ -82,7 +82,7 @@ describe('a switch to a logical copy', { concurrency: true }, () => {
         await rig.rows('select from hf.stream_event group by seq having count(*) > 1'),
         [],
       )
-      await waitFor('the switch is reported', () => isReported(rig))
+      await eventually(() => isReported(rig), 'the switch is reported')
     })
   }
 })
@@ -122,7 +122,7 @@ test('W4: a relay does not use its watermarks on a server that was rewound', asy
   const green = await servers.start('green')
   const moveTo = async (url: string): Promise<void> => {
     address.moveTo({ url })
-    await waitFor('the pool works', () => rig.rows('select').then(Boolean, () => false))
+    await eventually(() => rig.rows('select').then(Boolean, () => false), 'the pool works')
   }
   const partition = { edge: 'a>b', partition: 0 }
   const create = (): LowWatermarks => new LowWatermarks(rig.database, manualWorld().clock)

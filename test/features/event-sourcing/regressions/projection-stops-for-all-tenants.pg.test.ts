@@ -13,7 +13,7 @@ import {
 } from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
 import { newTrace, runInContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
 import { runCli } from '../../../support/command-line.ts'
-import { eventually } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { ledger, release, totals } from '../projections/ledger/system.ts'
 import { Rig } from '../projections/rig.ts'
 

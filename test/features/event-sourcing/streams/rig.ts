@@ -22,6 +22,7 @@ import {
   nodeTimers,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'
 import {
   account,
@@ -235,11 +236,10 @@ export class StreamRig implements AsyncDisposable {
   }
 
   async waitFor(name: Name, condition: string): Promise<void> {
-    for (const until = Date.now() + 90_000; Date.now() < until; await delay(20))
-      if ((await this.column(name, condition))[0] === true) return
-    assert.fail(
-      `${condition}: ${JSON.stringify(this.telemetry.findLast(({ type }) => type === 'error'))}`,
-    )
+    await eventually(async () => {
+      const lastError = this.telemetry.findLast(({ type }) => type === 'error')
+      assert.equal((await this.column(name, condition))[0], true, JSON.stringify(lastError))
+    }, condition)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -5,8 +5,9 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { describe, test, type TestContext } from 'node:test'
+import { eventually } from '../../../support/eventually.ts'
 import { orders, RECORD, recording } from './orders.ts'
-import { eventually, openApplication } from './rig.ts'
+import { openApplication } from './rig.ts'
 
 /** Places two orders, of which the first rolls back after it has emitted. */
 async function placeOrders(t: TestContext, isProtected: boolean) {

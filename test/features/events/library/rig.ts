@@ -1,23 +1,11 @@
 /** An application with its own database, whose workers record the events that they handle. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, startWorker } from 'holdfast/node'
 import pg from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { SEEN_TABLE } from './orders.ts'
-
-/** Resolves once `check` no longer throws, or throws its error after 30 seconds. */
-export async function eventually(check: () => Promise<void>): Promise<void> {
-  for (let polls = 0; polls < 600; polls += 1) {
-    try {
-      return await check()
-    } catch {
-      await sleep(50)
-    }
-  }
-  await check()
-}
 
 export async function openApplication(t: TestContext) {
   const url = await freshPostgresUrl()

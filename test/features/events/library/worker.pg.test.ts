@@ -19,8 +19,9 @@ import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import { z } from 'zod'
 import { migration } from '../../../conformance/adoption/support.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { orders, RECORD, recording, SEEN_TABLE } from './orders.ts'
-import { eventually, openApplication } from './rig.ts'
+import { openApplication } from './rig.ts'
 
 const order = (n: number) => ({ id: 'a', n })
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../../../support/leaders/wait-for.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { createServers } from '../../../support/postgres-servers.ts'
 import { startAddress } from '../../../support/replicas/address.ts'
@@ -23,18 +23,18 @@ test('a standby that is ahead of a restored primary serves no query', async () =
   address.moveTo({ url: await servers.start('primary') })
 
   // After a normal restart, the standby serves again.
-  await waitFor(
-    'a write succeeds',
+  await eventually(
     async () => !(await running.call({}, 'store/write', 'k', 1)).code,
+    'a write succeeds',
   )
   await queryOnce(address.url, 'create table filler as select generate_series(1, 50000)')
   const before: Session = {}
   await running.call(before, 'store/write', 'k', 2)
   await running.untilReplicaServes(before, 'store/own')
   await using idle = await startRegisters(address, [standby])
-  await waitFor('the idle instance trusts the standby', async () => {
+  await eventually(async () => {
     return (await idle.inspect())[0]?.replicas?.[0]?.state === 'ready'
-  })
+  }, 'the idle instance trusts the standby')
 
   await servers.stop('primary')
   address.moveTo({ url: await servers.start('snapshot') })

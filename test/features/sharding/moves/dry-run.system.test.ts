@@ -4,9 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { setStandbyNames } from '../../../support/replication.ts'
-import { eventually, type MoveRig } from './rig.ts'
+import { type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const REQUEST = { buckets: [1], to: 'b' }

@@ -8,8 +8,9 @@ import { recoverStalledCutOvers } from '../../../../packages/holdfast/src/featur
 import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { type DatabaseEngine, engines } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { isFull } from '../../../support/level.ts'
-import { eventually, type ExtraTables, MoveRig, unreachable } from './rig.ts'
+import { type ExtraTables, MoveRig, unreachable } from './rig.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
 
 async function open(engine: DatabaseEngine, extra?: ExtraTables): Promise<MoveRig> {

@@ -7,9 +7,9 @@ import { command, contract, job, service, sql, type SqlExecutor, system } from '
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import { assertCovered } from '../../../conformance/work-queue/rig.ts'
-import { eventually } from './rig.ts'
 import { openOnServers } from './servers.ts'
 import { BUCKETS, type WalletSystem } from './system.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 
 const Owner = z.object({ owner: z.string() })

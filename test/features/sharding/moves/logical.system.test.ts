@@ -9,8 +9,9 @@ import {
   type Move,
 } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { whileOpen } from '../../../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'
-import { eventually, type MoveRig, startLoad, unreachable } from './rig.ts'
+import { type MoveRig, startLoad, unreachable } from './rig.ts'
 import { connect, openOnServers } from './servers.ts'
 import { BUCKETS } from './system.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eventually } from './rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { openOnServers } from './servers.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const

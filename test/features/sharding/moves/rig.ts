@@ -32,6 +32,7 @@ import {
   nodeTimers,
   type World,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'
 import { AUDIT_TABLES, declareWallets, WALLET_TABLES, type WalletSystem } from './system.ts'
 
@@ -55,15 +56,6 @@ export type Gate = (sent: string, shard: string) => Promise<void> | void
 /** The error of a database that is down, or of a mover that is dead. */
 export const unreachable = (): HoldfastError =>
   new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the test has cut the connection' })
-
-/** Polls until a condition holds. */
-export async function eventually(holds: () => Promise<boolean> | boolean): Promise<void> {
-  const deadlineMs = performance.now() + 100_000
-  while (!(await holds())) {
-    assert.ok(performance.now() < deadlineMs, `timed out waiting for ${String(holds)}`)
-    await delay(10)
-  }
-}
 
 /** The running services. The shards are named a, b, c. The first one starts with all buckets. */
 export class MoveRig implements AsyncDisposable {

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
 import { whileOpen } from '../../../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
-import { eventually, type MoveRig } from './rig.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const LONG = { timeoutMs: 100_000 }

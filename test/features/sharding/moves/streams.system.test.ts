@@ -25,6 +25,7 @@ import {
 } from '../../../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
 import { nodeTimers, sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { runCli } from '../../../support/command-line.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'
 import {
   declareEventSourced,
@@ -32,7 +33,7 @@ import {
   PROJECTIONS,
   versionsIn,
 } from './event-sourced/system.ts'
-import { eventually, type MoveRig, startLoad } from './rig.ts'
+import { type MoveRig, startLoad } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const DEFERRED = { name: 'deferred', version: 1 }

@@ -6,9 +6,10 @@ import { test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { redrive } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { postgres } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { startCluster } from '../../../support/postgres-cluster.ts'
 import { startAddress } from '../../../support/replicas/address.ts'
-import { eventually, MoveRig } from './rig.ts'
+import { MoveRig } from './rig.ts'
 
 const STATUSES = `select string_agg(status, ' ' order by seq) from hf.waiting_event where ordering_key = $1`
 

@@ -15,8 +15,8 @@ import {
   bucketSql,
   writeOwnership,
 } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { waitUntil } from '../../../support/broker-rig.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { Rig } from './rig.ts'
 
 const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
@@ -34,7 +34,7 @@ async function openShard(rig: Rig): Promise<Database> {
 
 function waitForBlocked(database: Database): Promise<void> {
   const text = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
-  return waitUntil('a lock wait', async () => (await database.query(text)).rowCount > 0)
+  return eventually(async () => (await database.query(text)).rowCount > 0, 'a lock wait')
 }
 
 /** Runs `first` in a transaction, and keeps that open until the returned function is called. */

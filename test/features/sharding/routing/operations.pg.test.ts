@@ -12,7 +12,7 @@ import { diagnose } from '../../../../packages/holdfast/src/cli/doctor/doctor.ts
 import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
 import { FEATURES } from 'holdfast/internal'
 import { readGauges } from '../../../../packages/holdfast/src/host/metrics/index.ts'
-import { waitUntil } from '../../../support/broker-rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { PARK_OUTBOX_SQL } from '../../../support/park-outbox.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { runCli } from '../../../support/command-line.ts'
@@ -180,8 +180,11 @@ describe('shards that were restored to different times', () => {
     const read = async (text: string) => (await rig.database('a').query(text)).rows
     const has = async (text: string) => (await read(`select from ${text}`)).length > 0
     await (await rig.start()).call(carts.checkout, { customer, note: 'order' })
-    await waitUntil('the run waits', () => has(`hf.job where wake_at > now() + interval '30 min'`))
-    await waitUntil('a is checked', () => has('hf.shard_identity where checked_server is not null'))
+    await eventually(() => has(`hf.job where wake_at > now() + interval '30 min'`), 'the run waits')
+    await eventually(
+      () => has('hf.shard_identity where checked_server is not null'),
+      'a is checked',
+    )
     await rig.move(0, 'a', 'b')
     const before = await read('select commits, owner, bucket from hf.job')
 
@@ -193,7 +196,7 @@ describe('shards that were restored to different times', () => {
        update hf.shard_identity set checked_server = 'another'`,
     )
 
-    await waitUntil('the copy is closed', () => has(`hf.shard_bucket where state = 'moved'`))
+    await eventually(() => has(`hf.shard_bucket where state = 'moved'`), 'the copy is closed')
     assert.deepEqual(await read('select commits, owner, bucket from hf.job'), before)
   })
 })

@@ -28,9 +28,9 @@ import {
   syncUnassignedInbox,
   writeOwnership,
 } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { waitUntil } from '../../../support/broker-rig.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { cartsService, database, shop } from './carts/system.ts'
 
 /** A running instance of the service. */
@@ -121,7 +121,7 @@ export class Rig implements AsyncDisposable {
   async waitForNotes(name: string, customer: string, notes: readonly string[]): Promise<void> {
     const isDone = async (): Promise<boolean> =>
       (await this.stored(name, customer)).length >= notes.length
-    await waitUntil(`${notes.join()} on shard ${name}`, isDone, 60_000)
+    await eventually(isDone, `${notes.join()} on shard ${name}`)
     assert.deepEqual(await this.stored(name, customer), notes)
   }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
-import { waitUntil } from '../../../support/broker-rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { runOnHost } from '../../../support/operations.ts'
 import { excludeMigrations } from '../../../../packages/holdfast/src/db/index.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
@@ -63,9 +63,9 @@ describe('a sharded service', () => {
 
     await rig.waitForNotes('b', onB, ['greeted'])
     const failed = `select from hf.waiting_event where error like 'HF_SHARD_KEY_INVALID%carts.greeted%'`
-    await waitUntil(
-      'the failure is recorded',
+    await eventually(
       async () => (await rig.database('a').query(failed)).rowCount === 1,
+      'the failure is recorded',
     )
   })
 
@@ -124,10 +124,10 @@ describe('a sharded service', () => {
           'select (select json_agg(s) from hf.job s) as runs, (select count(*) from hf.outbox where bucket = 0)',
         )
       ).rows
-    await waitUntil(
-      'the run waits',
+    await eventually(
       async () =>
         (await source.query("select from hf.job where status = 'scheduled'")).rowCount === 1,
+      'the run waits',
     )
 
     await rig.move(0, 'a', 'b')
@@ -172,13 +172,13 @@ describe('a sharded service', () => {
       code: 'HF_DB_UNREACHABLE',
     })
     rig.down.clear()
-    await waitUntil(
-      'shard a is used',
+    await eventually(
       async () => (await host.health.readiness()).shards?.['a']?.reads === 'up',
+      'shard a is used',
     )
-    await waitUntil(
-      'its routes are known',
+    await eventually(
       async () => (await call.outcome(carts.notes, { customer: customerIn(2) })).kind === 'ok',
+      'its routes are known',
     )
   })
 
@@ -193,7 +193,7 @@ describe('a sharded service', () => {
     await rig.database('b').transaction({ timeoutMs: 60_000 }, async (tx) => {
       await excludeMigrations(tx)
       rig.down.clear()
-      await waitUntil('the migration waits', async () => (await tx.query(blocked)).rowCount > 0)
+      await eventually(async () => (await tx.query(blocked)).rowCount > 0, 'the migration waits')
       await instance.drain()
     })
   })
@@ -258,9 +258,9 @@ describe('a sharded service', () => {
     const before = await rig.start({ a: 'a' }, { ...cartsService, db })
     const source = rig.database('a')
     for (const note of ['early', 'late']) await before.call(carts.pay, { customer: onB, note })
-    await waitUntil(
-      'the events are kept',
+    await eventually(
       async () => (await source.query('table hf.workflow_event')).rowCount === 2,
+      'the events are kept',
     )
     await before.drain()
 

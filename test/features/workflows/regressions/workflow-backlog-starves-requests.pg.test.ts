@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { eventually } from '../../../support/releases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 
 test('slow steps leave connections for requests, /readyz and other workflows', async (t) => {

@@ -4,8 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eventually, type MoveRig } from '../rig.ts'
+import { type MoveRig } from '../rig.ts'
 import { openOnServers } from '../servers.ts'
+import { eventually } from '../../../../support/eventually.ts'
 
 const SHARDS = ['a', 'b']
 
