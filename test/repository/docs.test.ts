@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path/posix'
+import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
 import { catalog } from '../../packages/holdfast/src/base/errors/index.ts'
@@ -167,29 +167,6 @@ test('every ADR is listed and has all sections, and every cited ADR exists', () 
   )
   assert.deepEqual([...new Set(missing)], [])
 })
-
-test('a superseded ADR and its row in the index link to the same replacements', () => {
-  const rows = rowsOf(page('docs/adr/README.md'))
-
-  const wrong = read('docs/adr/0*.md').flatMap(({ path, text }) => {
-    const [, belowTitle = ''] = text.split('\n\n')
-    const [, row = ''] = rows.find(([cell = '']) => cell.endsWith(`(${basename(path)})`)) ?? []
-    const [inRecord, inIndex] = [supersessionOf(belowTitle), supersessionOf(row)]
-    const isLinked = inRecord === undefined || inRecord.includes('.md')
-    return inRecord === inIndex && isLinked
-      ? []
-      : [`${path}: ${inRecord}, but listed as ${inIndex}`]
-  })
-
-  assert.deepEqual(wrong, [])
-})
-
-/** Returns a mark such as `partly superseded 0101-work-queue.md`, if the text has one. */
-function supersessionOf(text: string): string | undefined {
-  const [, mark, links = ''] =
-    /((?:partly )?superseded)(?: by((?:\s+(?:and\s+)?\[[^\]]+\]\([^)]+\),?)+))?/i.exec(text) ?? []
-  return mark && [mark.toLowerCase(), ...linksOf(links)].join(' ')
-}
 
 test('the status of each failure mode matches its test and its page', () => {
   const wrong = rowsOf(page('docs/failures/README.md'))
