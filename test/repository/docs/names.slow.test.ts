@@ -16,7 +16,7 @@ const FOREIGN = new Set(
   `
   prisma/migrations orders/place payments/authorize askVendor saveAnswer postRefunds workflowOrJob otherStub PrismaService
   src/jobs.ts accessToken cardNumber securityCode securityAnswer answerSecret
-  DescribeConfigs subPath enableOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
+  DescribeConfigs subPath enableOpenTelemetrySetup skipOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
   addJob addJobs retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
   lockDuration removeOnComplete removeOnFail failedReason
