@@ -12,6 +12,7 @@ import { replicaMutants } from './replica-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
 import { reconciliationMutants } from './reconciliation-mutants.ts'
 import { workflowMutants } from './workflow-mutants.ts'
+import { workQueueMutants } from './work-queue-mutants.ts'
 import { scheduleMutants } from './schedule-mutants.ts'
 import { tenancyMutants } from './tenancy-mutants.ts'
 
@@ -397,6 +398,7 @@ function totalBytes(`,
   ...scheduleMutants,
   ...reconciliationMutants,
   ...cutOverMutants,
+  ...workQueueMutants,
 ]
 
 function removeKeyLock(): Patch {

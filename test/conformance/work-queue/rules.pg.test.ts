@@ -536,6 +536,34 @@ function crashes(open: Open, { table }: Driver): void {
     assert.deepEqual(await readLog(rig.db), ['new'])
   })
 
+  test('an attempt that has lost its lease is interrupted, and cannot release its item', async () => {
+    await using rig = await open({
+      run: ({ useSignal }) => once(useSignal(), 'abort').then(() => BROKEN),
+    })
+    await rig.enqueue('a')
+    await rig.db.query(`update hf.${table} set owner = 'other/1'`)
+    await rig.time.advance(SECOND, 3)
+    assert.ok(rig.telemetry.some((each) => 'change' in each && each.change === 'lease-lost'))
+    await rig.assertItem('a', 'running', { failures: 0, dueInMs: 12 * SECOND })
+  })
+
+  test('an item that is canceled while it runs does not start again after a crash', async () => {
+    await using rig = await open()
+    await rig.enqueue('a')
+    await rig.cancel('a')
+    await rig.crash()
+    rig.assertStarted('a')
+  })
+
+  test('only crashes in a row count', async () => {
+    await using rig = await open()
+    await rig.enqueue('a')
+    await rig.crash()
+    await rig.assertItem('a', 'running', { crashes: 1 })
+    await rig.end('a', BROKEN)
+    await rig.assertItem('a', 'scheduled', { crashes: 0 })
+  })
+
   test("a crashed item precedes its account's others", async () => {
     await using rig = await open(ONE_SLOT)
     await rig.enqueue('a')
@@ -720,6 +748,21 @@ function ownership(open: Open, { table }: Driver): void {
   })
 }
 
+/** It needs two connections. */
+function locks(open: Open, { table }: Driver): void {
+  test('a claim skips an item that another transaction has locked', async () => {
+    await using rig = await open({ run }, 0)
+    await rig.enqueue('a b')
+    await rig.whileOpen(
+      (tx) => tx.query(`select from hf.${table} where id = $1 for update`, [rig.idOf('a')]),
+      () => rig.addWorker(),
+    )
+    rig.assertStarted('b')
+    await rig.time.advance(2 * SECOND)
+    rig.assertStarted('a')
+  })
+}
+
 const SECTIONS = [
   states,
   turns,
@@ -735,7 +778,7 @@ const SECTIONS = [
 
 for (const engine of engines)
   for (const kind of KINDS)
-    for (const section of SECTIONS)
+    for (const section of engine.isConcurrent ? [...SECTIONS, locks] : SECTIONS)
       suite(`${section.name} of ${kind.name} on ${engine.name}`, () => {
         section((work, workers) => WorkRig.open(engine, kind, work, workers), kind)
       })
