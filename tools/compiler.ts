@@ -1,12 +1,11 @@
 /**
  * Loads the packages' sources with the compiler API. The working directory must be the repository.
  *
- * TypeScript 7 has no stable API, so this is the TypeScript 6 that API Extractor brings. As a direct
- * dependency, its `tsc` command would conflict with that of TypeScript 7.
+ * TypeScript 7 has no stable API, so this uses TypeScript 6.
  */
 import { globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import ts from '../node_modules/@microsoft/api-extractor/node_modules/typescript/lib/typescript.js'
+import ts from 'typescript-6'
 
 export { ts }
 

@@ -1,7 +1,57 @@
-/** Installs the groups of packages that `npm ci` leaves out. */
+/**
+ * Installs the packages that `npm ci` leaves out, when a command first needs them (ADR 0133).
+ *
+ * Each group in `tools/packages` is an npm package with its own lock file. Its direct dependencies are then linked into
+ * the root's `node_modules`, so that the adapters, the examples and the tests all import the same copy.
+ */
+import { execSync } from 'node:child_process'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, join, relative } from 'node:path'
 
-/** The name of a group. */
+/** The name of a folder in `tools/packages`. */
 export type PackageGroup = 'build' | 'libraries' | 'lint' | 'site' | 'release'
 
-/** The root still installs every group. */
-export function installPackages(_groups: readonly PackageGroup[]): void {}
+const ROOT_MODULES = join(import.meta.dirname, '../node_modules')
+
+/** A download can hang despite npm's own timeouts. The largest group usually takes a minute. */
+const INSTALL_TIMEOUT_MS = 10 * 60_000
+
+/** Installs each group, unless it is already installed from its current lock file. Throws if npm fails. */
+export function installPackages(groups: readonly PackageGroup[]): void {
+  for (const group of groups) {
+    const folder = join(import.meta.dirname, 'packages', group)
+    const lock = readFileSync(join(folder, 'package-lock.json'), 'utf8')
+    // `npm ci` in the root removes this file together with the links.
+    const marker = join(ROOT_MODULES, `.${group}-lock.json`)
+    if (existsSync(marker) && readFileSync(marker, 'utf8') === lock) continue
+    console.error(`Installing the packages in tools/packages/${group}`)
+    execSync('npm ci', {
+      cwd: folder,
+      stdio: ['ignore', process.stderr, process.stderr],
+      timeout: INSTALL_TIMEOUT_MS,
+    })
+    linkIntoRoot(folder)
+    writeFileSync(marker, lock)
+  }
+}
+
+function linkIntoRoot(folder: string): void {
+  const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+  const modules = join(folder, 'node_modules')
+  const programs = existsSync(join(modules, '.bin')) ? readdirSync(join(modules, '.bin')) : []
+  for (const name of [...Object.keys(dependencies), ...programs.map((each) => `.bin/${each}`)]) {
+    const link = join(ROOT_MODULES, name)
+    rmSync(link, { recursive: true, force: true })
+    mkdirSync(dirname(link), { recursive: true })
+    // Windows creates a junction without privileges. Other systems ignore the type.
+    symlinkSync(relative(dirname(link), join(modules, name)), link, 'junction')
+  }
+}

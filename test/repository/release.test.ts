@@ -64,7 +64,7 @@ test('renaming changes references to the packages, but not the command or stored
 })
 
 test('the documentation and the types call the same exports experimental', () => {
-  const surface = [...sectionsOf(read('surface.txt'))]
+  const surface = [...sectionsOf(read('tools/surface/surface.txt'))]
   const linesOf = (title: string): readonly string[] =>
     surface.find(([heading]) => heading.startsWith(title))?.[1].match(/^\S+ \w+$/gm) ??
     assert.fail(title)

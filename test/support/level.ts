@@ -1,6 +1,6 @@
 /**
  * The level of a test run. A push checks every guarantee once, and a release repeats and searches. See "The two
- * levels" in CONTRIBUTING.md.
+ * levels" in docs/contributing/tests.md.
  */
 import assert from 'node:assert/strict'
 

@@ -1,4 +1,4 @@
-/** Keeps a simulation meaningful on the few seeds of a push. See "The two levels" in CONTRIBUTING.md. */
+/** Keeps a simulation meaningful on the few seeds of a push. See "The two levels" in docs/contributing/tests.md. */
 import assert from 'node:assert/strict'
 import { getCallSites } from 'node:util'
 import type { SimulationResult } from 'holdfast-dev/sim'

@@ -1,6 +1,6 @@
 /**
  * `npm run release -- version VERSION` and `npm run release -- rename NAME` edit the tracked files.
- * Neither commits or publishes anything. CONTRIBUTING.md has the steps of a release.
+ * Neither commits or publishes anything. docs/contributing/releases.md has the steps of a release.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -58,7 +58,12 @@ export function createSidebar(): Record<string, Item[]> {
   const internals = [
     {
       text: 'Design',
-      items: ['ARCHITECTURE.md', 'CONTRIBUTING.md', ...list('docs/design/*.md')].map(page),
+      items: [
+        'ARCHITECTURE.md',
+        'CONTRIBUTING.md',
+        ...list('docs/contributing/*.md'),
+        ...list('docs/design/*.md'),
+      ].map(page),
     },
     { text: 'Decisions', items: ['docs/adr/README.md', ...list('docs/adr/0*.md')].map(page) },
   ]
@@ -81,6 +86,7 @@ export function createSidebar(): Record<string, Item[]> {
     '/failures/': [page('docs/failures/README.md'), ...failureSections()],
     '/source/': [{ text: 'Examples', items: list('examples/*/README.md').map(page) }],
     '/adr/': internals,
+    '/contributing/': internals,
     '/design/': internals,
   }
 }

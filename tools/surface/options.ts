@@ -14,6 +14,48 @@ const OPTIONS = /options/i
 /** Types that occur in parameters, but that users never write. */
 const NOT_OPTIONS = /Context$|^(?:EdgeOperation|StepTypes|With)$/
 
+/**
+ * Types that the search reaches, but whose members configure nothing. They are data that users pass on, the interfaces
+ * of other libraries, or internal.
+ */
+const DATA_TYPES = new Set([
+  'Abort',
+  'ApplicationLogger',
+  'Binding',
+  'BrokerGuarantees',
+  'Clock',
+  'Command',
+  'Compensation',
+  'DEFAULT_TYPES',
+  'Database',
+  'Event',
+  'ExternalLeases',
+  'ExternalResponse',
+  'HlcTimestamp',
+  'IncomingRequest',
+  'JobReference',
+  'LeaderLease',
+  'NamedOperation',
+  'Network',
+  'PgPoolClientLike',
+  'PgPoolLike',
+  'PgQuery',
+  'PoolSettings',
+  'Principal',
+  'Query',
+  'Random',
+  'ServiceContext',
+  'ShareClaim',
+  'StatementOptions',
+  'System',
+  'Timers',
+  'TransactionOptions',
+  'Violation',
+  'WorkflowReference',
+  'World',
+  'WriteScopePart',
+])
+
 /** Returns names such as `JobOptions.retry.maxAttempts` and `system.options.services`. */
 export function findOptions(
   checker: ts.TypeChecker,
@@ -50,7 +92,8 @@ export function findOptions(
     if (!isObject(type)) return
     for (const node of type.getProperties().flatMap((each) => each.declarations ?? [])) {
       if (!isOurs(node) || !isPublic(node)) continue
-      if (supplier === 'user') options.push(pathOf(node).join('.'))
+      const path = pathOf(node)
+      if (supplier === 'user' && !DATA_TYPES.has(path[0] ?? '')) options.push(path.join('.'))
       // Declared types are finite, while a generic type can have endless instantiations.
       visit(checker.getTypeAtLocation(node), supplier)
     }

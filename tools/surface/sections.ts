@@ -31,9 +31,7 @@ export async function readSections(
       values.map(({ symbol }) => symbol),
     ),
     Commands: commands.map(pathOf),
-    'Command-line flags': commands.flatMap((command) =>
-      command.options.map(({ flags }) => `${pathOf(command)} ${flags}`),
-    ),
+    'Command-line flags': listFlags(commands),
     // A name that ends in an underscore is a prefix.
     'Environment variables': strings.filter(isVariable).map(({ text }) => text.replace(/_$/, '_*')),
     'Error codes': Object.keys(catalog),
@@ -59,6 +57,20 @@ function exportsOf(
       symbol: symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol,
     }))
   })
+}
+
+/** Returns one line for each distinct flag, with the commands that have it. */
+function listFlags(commands: readonly Command[]): readonly string[] {
+  const uses = commands.flatMap((command) =>
+    command.options.map(({ long, flags }) => ({ flag: long ?? flags, command: pathOf(command) })),
+  )
+  return [...Map.groupBy(uses, ({ flag }) => flag)].map(
+    ([flag, ofFlag]) =>
+      `${flag}: ${ofFlag
+        .map(({ command }) => command)
+        .toSorted()
+        .join(', ')}`,
+  )
 }
 
 function withSubcommands(command: Command): readonly Command[] {

@@ -6,6 +6,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { relative } from 'node:path'
 import { parseArgs } from 'node:util'
+import { installPackages } from '../install-packages.ts'
 import { failureModeFile } from './failure-modes.ts'
 import { installServers } from './install-servers.ts'
 import { limitsFor } from './limits.ts'
@@ -49,6 +50,7 @@ function prepare(): readonly SuiteJob[] {
   const level = values.full === true ? 'full' : 'push'
   process.env['TEST_LEVEL'] = level
   const jobs = selectJobs(positionals, level, values.part)
+  if (jobs.some(({ suite }) => suite !== 'fast')) installPackages(['build', 'libraries'])
   installServers([...new Set(jobs.flatMap(({ servers }) => servers))])
   return jobs
 }

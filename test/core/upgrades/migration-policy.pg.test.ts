@@ -1,4 +1,4 @@
-/** Enforces "Changing Holdfast's tables" in CONTRIBUTING.md for every migration of Holdfast. */
+/** Enforces "Changing Holdfast's tables" in docs/contributing/changes.md for every migration of Holdfast. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

@@ -11,10 +11,20 @@ const PAGE = new URL('../../../docs/reference/simulator.md', import.meta.url)
 const TABLE = /^\| Library .*\n(?:\|.*\n)+/m
 const HEADER = ['Library', 'Version', 'Kind', 'The application uses', 'Planted bug']
 
-function findMajorVersion(name: string, folder = new URL('../../../', import.meta.url)): string {
+const PROJECTS = ['', 'tools/packages/build/', 'tools/packages/libraries/'].map(
+  (path) => new URL(`../../../${path}`, import.meta.url),
+)
+
+function readLockedVersion(name: string, folder: URL): string | undefined {
   const lock: { readonly packages: Readonly<Record<string, { readonly version: string }>> } =
     JSON.parse(readFileSync(new URL('package-lock.json', folder), 'utf8'))
-  const { version } = lock.packages[`node_modules/${name}`] ?? assert.fail(`${name} is missing`)
+  return lock.packages[`node_modules/${name}`]?.version
+}
+
+function findMajorVersion(name: string, folder?: URL): string {
+  const versions = (folder ? [folder] : PROJECTS).map((each) => readLockedVersion(name, each))
+  const version =
+    versions.findLast((each) => each !== undefined) ?? assert.fail(`${name} is missing`)
   return /^(?:0\.)?\d+/.exec(version)?.[0] ?? version
 }
 

@@ -1,5 +1,5 @@
 /**
- * Checks every code block in the documentation. "Documentation" in CONTRIBUTING.md describes how.
+ * Checks every code block in the documentation. docs/contributing/documentation.md describes how.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -31,7 +31,9 @@ const pages = read('*.md', 'docs/**/*.md', 'examples/**/*.md').filter(
 const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], {
   encoding: 'utf8',
 }).split('\n')
-const surface = sectionsOf(readFileSync('surface.txt', 'utf8').replaceAll(/ \(\d+\)$/gm, ''))
+const surface = sectionsOf(
+  readFileSync('tools/surface/surface.txt', 'utf8').replaceAll(/ \(\d+\)$/gm, ''),
+)
 
 const spansOf = (text: string): string[] =>
   withoutBlocks(text)

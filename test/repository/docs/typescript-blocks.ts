@@ -1,6 +1,6 @@
 /**
  * Type-checks the TypeScript blocks of pages, and the `@example` comments of sources.
- * "Documentation" in CONTRIBUTING.md describes the conventions.
+ * docs/contributing/documentation.md describes the conventions.
  */
 import { resolve } from 'node:path'
 import { read, type Source } from '../../architecture/source.ts'
@@ -83,7 +83,7 @@ type Export = readonly [name: string, origin: string]
 
 /** Returns the values and types that the packages export, according to `surface.txt`. */
 function publicExports(): readonly Export[] {
-  return read('surface.txt')
+  return read('tools/surface/surface.txt')
     .flatMap(({ text }) => text.split('\n\n'))
     .filter((section) => section.startsWith('## Exported '))
     .flatMap((section) => [...section.matchAll(/^(\S+) (\w+)$/gm)])
