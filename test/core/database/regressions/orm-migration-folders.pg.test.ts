@@ -15,7 +15,7 @@ import {
   migrate,
   migrationStatus,
 } from '../../../../packages/holdfast/src/db/index.ts'
-import { engines, pglite, postgres } from '../../../support/databases.ts'
+import { engines, postgres } from '../../../support/databases.ts'
 import {
   column,
   open,
