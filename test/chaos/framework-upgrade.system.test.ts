@@ -17,9 +17,12 @@ import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { createDriver, PAUSE_MS } from '../combined/clients.ts'
 import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
+import { SOURCE_NODE_FLAGS } from '../support/node-options.ts'
 
 const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
-const NEXT_BUILD = { execArgv: ['--import', new URL('next-build.ts', import.meta.url).href] }
+const NEXT_BUILD = {
+  execArgv: [...SOURCE_NODE_FLAGS, '--import', new URL('next-build.ts', import.meta.url).href],
+}
 
 const UNFINISHED = [
   'waiting_event',

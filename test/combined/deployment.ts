@@ -46,10 +46,13 @@ export class Instance {
     return child
   }
 
-  async start(release: Release, { checkout = '.', execArgv = [] }: Build = {}): Promise<void> {
+  async start(
+    release: Release,
+    { checkout = '.', execArgv = NODE_FLAGS }: Build = {},
+  ): Promise<void> {
     const { script = `${checkout}/test/combined/process.ts`, log } = this.#options
     const child = fork(script, [String(release)], {
-      execArgv: [...NODE_FLAGS, ...execArgv],
+      execArgv: [...execArgv],
       env: { ...process.env, ...this.#environment },
       stdio: ['ignore', log ?? 'ignore', log ?? 'inherit', 'ipc'],
     })

@@ -9,6 +9,7 @@
 import fs from 'node:fs'
 import { registerHooks, syncBuiltinESMExports } from 'node:module'
 import { fileURLToPath } from 'node:url'
+import { LOAD_BUNDLE_FLAG } from '../support/node-options.ts'
 import type { Bug, Patch } from './bug.ts'
 
 const ROOT = new URL('../../', import.meta.url)
@@ -20,6 +21,8 @@ const { readFileSync } = fs
  * throws if one of the patched files has not been loaded (P2).
  */
 export function injectBug({ patches }: Pick<Bug, 'patches'>): () => void {
+  if (process.execArgv.includes(LOAD_BUNDLE_FLAG))
+    throw new Error('A bundle cannot be patched. Start this process with SOURCE_NODE_FLAGS.')
   const byPath = Map.groupBy(patches, ({ file }) => fileURLToPath(new URL(file, ROOT)))
   const unloaded = new Set(byPath.keys())
   const readPatched = (path: string): string | undefined => {

@@ -19,6 +19,7 @@ import { freePorts } from '../support/free-ports.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { createCa, type IssuedCertificate, issueFor, SecretVolumes } from '../support/test-pki.ts'
 import type { Usage } from './process.ts'
+import { SOURCE_NODE_FLAGS } from '../support/node-options.ts'
 
 /** In the order of their internal ports. */
 const SERVICES = ['ledger', 'reports', 'wallets']
@@ -36,7 +37,7 @@ const VACUUM_SOONER = `do $$ declare name regclass; begin
   end loop; end $$`
 
 /** `process.ts` collects garbage before it measures the heap. */
-const WITH_GC = { execArgv: ['--expose-gc'] }
+const WITH_GC = { execArgv: [...SOURCE_NODE_FLAGS, '--expose-gc'] }
 
 type Databases = Awaited<ReturnType<typeof startDatabases>> & {
   /** The database of `failing-work.ts`. */

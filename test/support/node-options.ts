@@ -11,10 +11,26 @@ export const OPTIMIZING_NODE_FLAGS: readonly string[] = [
 ]
 
 /**
- * For every other process. `--liftoff-only` turns off the optimizing compiler for WebAssembly, which on PGlite takes
- * 200 MB of memory, and more time than it saves in the first half minute.
+ * For the runner's other processes, and for a child process that patches Holdfast's sources. `--liftoff-only` turns off
+ * the optimizing compiler for WebAssembly, which on PGlite takes 200 MB of memory, and more time than it saves in the
+ * first half minute.
  */
-export const NODE_FLAGS: readonly string[] = [...OPTIMIZING_NODE_FLAGS, '--liftoff-only']
+export const SOURCE_NODE_FLAGS: readonly string[] = [...OPTIMIZING_NODE_FLAGS, '--liftoff-only']
+
+export const RUNTIME_SOURCES = new URL('../../packages/holdfast/src/', import.meta.url).href
+
+export const BUNDLE_FOLDER = new URL('../../node_modules/.cache/bundle/', import.meta.url).href
+
+export const LOAD_BUNDLE_FLAG = `--import=${new URL('load-bundle.ts', import.meta.url).href}`
+
+/**
+ * For every other child process. It loads the bundle only if the runner has just brought that up to date and has set
+ * `TEST_BUNDLE`. A test that runs without the runner, as it does for a mutant, starts its children from the sources.
+ */
+export const NODE_FLAGS: readonly string[] =
+  process.env['TEST_BUNDLE'] === undefined
+    ? SOURCE_NODE_FLAGS
+    : [...SOURCE_NODE_FLAGS, LOAD_BUNDLE_FLAG]
 
 /** For a process that does not inherit the environment. Without it, every start strips the types of every module. */
 export const COMPILE_CACHE: NodeJS.ProcessEnv = {

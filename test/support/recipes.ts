@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { blocksOf } from '../repository/docs/page.ts'
+import { NODE_FLAGS } from './node-options.ts'
 
 const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 
@@ -23,7 +24,8 @@ export async function runShell(
   cwd: string,
   variables: Readonly<Record<string, string>> = {},
 ): Promise<string> {
-  const npx = `npx() { "${process.execPath}" --conditions=holdfast-src "${CLI}" "\${@:3}"; }`
+  const command = [process.execPath, ...NODE_FLAGS, CLI].map((word) => `"${word}"`).join(' ')
+  const npx = `npx() { ${command} "\${@:3}"; }`
   const options = { cwd, env: { ...process.env, ...variables } }
   return (
     await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', `${npx}\n${script}`], options)

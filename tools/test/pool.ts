@@ -8,7 +8,7 @@
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { NODE_FLAGS, OPTIMIZING_NODE_FLAGS } from '../../test/support/node-options.ts'
+import { OPTIMIZING_NODE_FLAGS, SOURCE_NODE_FLAGS } from '../../test/support/node-options.ts'
 
 /** One run of one file. */
 export interface Job {
@@ -82,7 +82,7 @@ function runProcess(
   report: (result: Result) => void,
 ): Promise<void> {
   const reporter = new URL('./reporter.ts', import.meta.url)
-  const flags = first.isOptimized === true ? OPTIMIZING_NODE_FLAGS : NODE_FLAGS
+  const flags = first.isOptimized === true ? OPTIMIZING_NODE_FLAGS : SOURCE_NODE_FLAGS
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
     execArgv: [...flags, `--test-reporter=${reporter.href}`],
     // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.

@@ -55,6 +55,13 @@ function prepare(): readonly SuiteJob[] {
   return jobs
 }
 
+/** Lets the child processes of tests start from a bundle. The import is late, because the fast suite has no bundler. */
+async function useBundle(): Promise<void> {
+  const { updateBundle } = await import('./bundle.ts')
+  await updateBundle()
+  process.env['TEST_BUNDLE'] = '1'
+}
+
 function toSeconds(ms: number): string {
   return (ms / 1_000).toFixed(1)
 }
@@ -84,6 +91,7 @@ const results: Result[] = []
 const overBudget: Result[] = []
 for (const suite of SUITES) {
   const ofSuite = jobs.filter((job) => job.suite === suite)
+  if (suite !== 'fast' && ofSuite.length > 0) await useBundle()
   await runJobs(ofSuite, limitsFor(suite), (result) => {
     results.push(result)
     if (result.cpuMs > CPU_BUDGET_MS[suite]) overBudget.push(result)

@@ -14,7 +14,7 @@ import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { marketIssuer } from '../../support/market-tokens.ts'
 import { startNginx } from '../../support/nginx-server.ts'
-import { COMPILE_CACHE } from '../../support/node-options.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../../support/node-options.ts'
 import { startPostgres } from '../../support/postgres-server.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -92,7 +92,7 @@ export async function startProcess(
   port: number,
   variables: Readonly<Record<string, string>>,
 ): Promise<string> {
-  const child = spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
+  const child = spawn(process.execPath, [...NODE_FLAGS, ...args], {
     cwd: ROOT,
     env: { ...COMPILE_CACHE, ...variables, PORT: String(port) },
     stdio: ['ignore', process.env['TEST_LOGS'] ? 'inherit' : 'ignore', 'inherit'],

@@ -11,6 +11,7 @@ import { startRelease } from './application.ts'
 import type { BankClient, Response } from './bank.ts'
 import type { Platform } from './faults.ts'
 import type { Request } from './ledger.ts'
+import { NODE_FLAGS } from '../../../support/node-options.ts'
 
 type Message =
   | 'ready'
@@ -45,7 +46,7 @@ export async function openRealPlatform(url: string): Promise<Platform> {
         const child = fork(
           import.meta.filename,
           [`${url}?application_name=worker`, String(release)],
-          { execArgv: ['--conditions=holdfast-src'] },
+          { execArgv: [...NODE_FLAGS] },
         )
         children.push(child)
         child
