@@ -1,53 +1,81 @@
 /**
  * Q3: the simulator may be wrong too.
  *
- * The bank passes in simulation, whose database never loses a commit without such a fault. The same
- * invariants then judge the short cluster test, with both kinds of replication.
+ * The bank passes in simulation, whose database never loses a commit without such a fault. The same invariants then
+ * judge a real process and a real failover. `test/cluster/short.full.test.ts` does that with many more faults.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { simulate } from 'holdfast-dev/sim'
-import { scenario } from '../../examples/bank/bank.sim.ts'
+import { type CheckContext, simulate } from 'holdfast-dev/sim'
+import { observe, scenario } from '../../examples/bank/bank.sim.ts'
 import { banking } from '../../examples/bank/system.ts'
-import type { Result } from '../cluster/report.ts'
+import type { Durability } from '../../packages/holdfast/src/model/index.ts'
+import { Instance, PORTS } from '../combined/deployment.ts'
+import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
+import { setStandbyNames, untilReplicating } from '../support/replication.ts'
 
-async function runCluster(replication: Result['options']['replication']) {
-  const out = join('.holdfast', `cluster-${replication}`)
-  rmSync(out, { recursive: true, force: true })
-  const args = ['--short', '--seed', '1', '--replication', replication, '--out', out]
-  const child = spawn(process.execPath, ['test/cluster/main.ts', ...args])
-  const streams = [text(child.stdout), text(child.stderr)]
-  await once(child, 'exit')
-  const output = (await Promise.all(streams)).join('')
-  assert.ok(child.exitCode === 0 || child.exitCode === 1, output)
-  const result: Result = JSON.parse(readFileSync(join(out, 'result.json'), 'utf8'))
-  return { exitCode: child.exitCode, output, result }
+/** Sends one transfer before the standby is lost and one after. Then the primary fails, and the standby is promoted. */
+async function failOver(durability: Durability) {
+  await using cluster = await startCluster()
+  const { primary, standby } = cluster
+  await untilReplicating(primary.url)
+  const environment = {
+    DATABASE_URL_BANK: primary.url,
+    BANK_DURABILITY: durability,
+    HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
+  }
+  const script = new URL('support/bank-process.ts', import.meta.url)
+  using bank = new Instance(await freePorts(PORTS), environment, { script })
+  await bank.start(1)
+  const acknowledged = new Set<string>()
+  const transfer = async (id: string): Promise<string> => {
+    const response = await fetch(`${bank.origin}/transfers`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ id, source: 'ada', target: 'ben', cents: 100 }),
+    })
+    if (response.ok) acknowledged.add(id)
+    return response.text()
+  }
+  await eventually(async () => {
+    const response = await transfer('replicated')
+    assert.ok(acknowledged.has('replicated'), response)
+  })
+
+  if (durability === 'server') await setStandbyNames(primary.url, '')
+  await standby.crash()
+  const lastResponse = await transfer('unreplicated')
+  await primary.crash()
+  await standby.start()
+  await standby.promote()
+
+  return { lastResponse, violated: await findViolatedInvariants(standby.url, acknowledged) }
 }
 
-test('the simulation passes, but a real cluster with asynchronous replication loses writes', async () => {
-  const simulated = await simulate(banking, { ...scenario, seeds: 3 })
-  const { exitCode, output, result } = await runCluster('async')
+async function findViolatedInvariants(url: string, acknowledged: Set<string>): Promise<string[]> {
+  observe(acknowledged)
+  // The bank's invariants use `sql` only as a template tag, without parameters.
+  const sql = ((_service: string) => (parts: TemplateStringsArray) =>
+    queryOnce(url, parts.join(''))) as CheckContext['sql']
+  const violated: string[] = []
+  for (const [name, check] of Object.entries({ ...scenario.always, ...scenario.finally }))
+    if ((await check({ sql, state: () => assert.fail() })) === false) violated.push(name)
+  return violated
+}
+
+test('the simulation passes, but a real failover with asynchronous replication loses a transfer', async () => {
+  const simulated = await simulate(banking, { ...scenario, seeds: 1 })
+  const { violated } = await failOver('server')
 
   assert.deepEqual(simulated.violations, [])
-  assert.equal(exitCode, 1, output)
-  const failed = result.violations.map(({ check }) => check)
-  assert.ok(failed.includes('no acknowledged write is lost'), output)
+  assert.deepEqual(violated, ['every acknowledged transfer is recorded'])
 })
 
-test("with a quorum, the simulation's invariants hold on a real cluster under faults", async () => {
-  const { exitCode, output, result } = await runCluster('quorum')
+test("with a quorum, the simulation's invariants hold after the same failover", async () => {
+  const { lastResponse, violated } = await failOver('quorum')
 
-  assert.equal(exitCode, 0, output)
-  assert.ok(result.failovers.length >= 2, output)
-  assert.deepEqual(
-    new Set(result.faults.map((fault) => fault.class)),
-    new Set(['partition', 'one-way partition', 'kill -9', 'SIGSTOP', 'clock skew']),
-  )
-  for (const check of Object.keys({ ...scenario.always, ...scenario.finally }))
-    assert.ok(result.checks.includes(check), `'${check}' was not evaluated`)
+  assert.match(lastResponse, /HF_DB_(NO_QUORUM|COMMIT_UNKNOWN)/)
+  assert.deepEqual(violated, [])
 })
