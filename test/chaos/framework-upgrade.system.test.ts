@@ -2,8 +2,10 @@
  * A rolling upgrade from this build of Holdfast to that of `next-build.ts`, and a rollback (Q4).
  * `test/package/upgrade/run.ts` sets `TEST_PREVIOUS_CHECKOUT`, so that it begins with the previous version instead.
  *
- * Two tenants use all features of the combined system throughout. The events, workflows and jobs of a third
- * stay unfinished until after the rollback, so each build continues what the other has stored.
+ * The combined system (`test/combined/system.ts`) runs in two processes. Its own release adds features with the upgrade.
+ * The rollback meets shard moves, a rebuild and crashes of a process and a database server. After each step, two tenants
+ * must complete a round that uses all features. The events, workflows and jobs of a hostile third tenant keep failing
+ * until the end, so each build continues what the other has stored. Nothing may be lost, repeated or leaked.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,11 +20,15 @@ import { freePorts } from '../support/free-ports.ts'
 import { createDriver, PAUSE_MS } from '../combined/clients.ts'
 import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 import { SOURCE_NODE_FLAGS } from '../support/node-options.ts'
+import { byLevel } from '../support/level.ts'
 
 const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
 const NEXT_BUILD = {
   execArgv: [...SOURCE_NODE_FLAGS, '--import', new URL('next-build.ts', import.meta.url).href],
 }
+
+/** The smaller backlog still has more jobs than the eight slots. */
+const BACKLOG = byLevel({ push: 10, full: 60 })
 
 const UNFINISHED = [
   'waiting_event',
@@ -30,13 +36,13 @@ const UNFINISHED = [
   'job where expires_at is null and run_id is null',
 ]
 
-test('no work is lost or repeated in a rolling upgrade and a rollback', async (t) => {
+test('no work is lost or repeated in an upgrade, a rollback, moves and crashes', async (t) => {
   await using stack = new AsyncDisposableStack()
-  const { environment, read } = await startDatabases(stack)
+  const { cluster, environment, read } = await startDatabases(stack)
   const port = await freePorts(2 * PORTS)
   const one = stack.use(new Instance(port, environment))
   const two = stack.use(new Instance(port + PORTS, environment))
-  await Promise.all([one.start(2, PREVIOUS_BUILD), two.start(2, PREVIOUS_BUILD)])
+  await Promise.all([one.start(1, PREVIOUS_BUILD), two.start(1, PREVIOUS_BUILD)])
 
   const tenants = createTenants(
     createDriver({ origins: () => [one.origin, two.origin], pauseMs: PAUSE_MS, signal: t.signal }),
@@ -45,6 +51,10 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
   const cli = async (...args: string[]): Promise<void> => {
     const { code, out, errors } = await runCli([...args, 'test/combined'], environment)
     assert.equal(code, 0, out + errors)
+  }
+  const moveAllTo = async (shard: string): Promise<void> => {
+    const buckets = new Set(everyone.map(({ name }) => bucketOf(database.sharding, name)))
+    await cli('shards', 'move', [...buckets].join(), '--to', shard, '--max-pause', '60s')
   }
   const expectProgress = async (when: string): Promise<void> => {
     // The round that is running may have begun earlier.
@@ -83,20 +93,31 @@ test('no work is lost or repeated in a rolling upgrade and a rollback', async (t
     await expectProgress('with both builds')
     await two.stop('SIGKILL')
     await two.start(2, NEXT_BUILD)
+    await eventually(async () =>
+      assert.deepEqual(
+        await read('wallets', `select from hf.projection where state <> 'live'`),
+        [],
+      ),
+    )
     await expectProgress('after the upgrade')
 
-    await one.stop('SIGKILL')
-    await one.start(2, PREVIOUS_BUILD)
-    await expectProgress('during the rollback')
+    await Promise.all([
+      moveAllTo('b'),
+      one.stop('SIGKILL').then(() => one.start(2, PREVIOUS_BUILD)),
+    ])
+    await expectProgress('during the rollback, after a move and a crash')
     await two.stop('SIGTERM')
     await two.start(2, PREVIOUS_BUILD)
-    const buckets = new Set(everyone.map(({ name }) => bucketOf(database.sharding, name)))
-    await cli('shards', 'move', [...buckets].join(), '--to', 'b', '--max-pause', '60s')
-    await expectProgress('after the rollback and a move')
+    await cli('projections', 'rebuild', 'balances@2', '--yes')
+    await cluster.primary.crash()
+    await cluster.primary.start()
+    await expectProgress('after the rollback, a rebuild and a crash of a database server')
+    await moveAllTo('a')
+    await expectProgress('after a move back')
     await expectWorkOfBothBuilds()
     isFinished = true
   }
-  await Promise.all([runTenants(tenants, 10, () => isFinished), deploy()])
+  await Promise.all([runTenants(tenants, BACKLOG, () => isFinished), deploy()])
 
   await eventually(() =>
     assertNothingLostOrLeaked(read, everyone, { mayWorkflowsBeCanceled: false }),

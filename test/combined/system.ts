@@ -8,7 +8,7 @@
  *     └────────────────────── reconciliation ─────┴────────────────────────────────────┘
  * ```
  *
- * All three services have tenancy. `simulation.slow.test.ts`, `test/chaos/combined.system.test.ts`,
+ * All three services have tenancy. `simulation.slow.test.ts`, `test/chaos/framework-upgrade.system.test.ts`,
  * `test/cluster` and `test/soak` run it with the same tenants and the same checks.
  */
 import { type System, system } from 'holdfast'
