@@ -2,9 +2,9 @@
  * Tests that the leak detector and the edge monitor used by the other chaos tests detect problems.
  */
 import assert from 'node:assert/strict'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -46,16 +46,14 @@ test('a process that exits normally reports its leaked sockets and slots', async
   }
 })
 
-test('an open listener is reported as keeping the process alive', async () => {
+// The socket uses UDP, because a TCP socket of an earlier file could close meanwhile, and this one would take its place.
+test('an open socket is reported as keeping the process alive', async () => {
   const baseline = listActiveResources()
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
+  const socket = createSocket('udp4').bind(0, '127.0.0.1')
+  await once(socket, 'listening')
 
-  await assert.rejects(
-    assertNoLeaksSince(baseline, { closeMsMax: 100 }),
-    /TCPServerWrap|TCPSERVERWRAP/i,
-  )
-  server.close()
+  await assert.rejects(assertNoLeaksSince(baseline, { pollsMax: 1 }), /UDPWrap/i)
+  socket.close()
   await assertNoLeaksSince(baseline)
 })
 

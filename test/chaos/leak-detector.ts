@@ -20,8 +20,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Bulkhead, RetryAfterHold } from '../../packages/holdfast/src/policy/index.ts'
 import { DrainState } from '../../packages/holdfast/src/rpc/server/drain.ts'
 
-/** How long a socket may take to finish closing, in ms. */
-const CLOSE_MS_MAX = 5_000
+/** A socket may take about five seconds to finish closing. Polls are counted, so that a suspended process has longer. */
+const POLLS_MAX = 250
 
 /** The resources that a process still holds after draining. */
 interface LeakReport {
@@ -51,9 +51,9 @@ export function listActiveResources(): readonly string[] {
 export async function assertNoLeaksSince(
   baseline: readonly string[],
   {
-    closeMsMax = CLOSE_MS_MAX,
+    pollsMax = POLLS_MAX,
     except = [],
-  }: { readonly closeMsMax?: number; readonly except?: readonly string[] } = {},
+  }: { readonly pollsMax?: number; readonly except?: readonly string[] } = {},
 ): Promise<void> {
   const findLeaks = (): readonly string[] => {
     const earlier = [...baseline]
@@ -64,9 +64,8 @@ export async function assertNoLeaksSince(
       return at < 0
     })
   }
-  const untilMs = performance.now() + closeMsMax
   // The pause is itself a timer, but it has fired by the time of the next check.
-  while (findLeaks().length > 0 && performance.now() < untilMs) await pause(20)
+  for (let polls = 0; polls < pollsMax && findLeaks().length > 0; polls += 1) await pause(20)
   assert.deepEqual(findLeaks(), [], 'leaked resources keep the process alive')
 }
 

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 import { outgoingRequest } from '../support/outgoing-request.ts'
 import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
@@ -21,7 +22,7 @@ const CALLS = 64
 test('killing a server fails in-flight calls with an unknown effect, and later calls are not sent', async () => {
   const baseline = listActiveResources()
   const network = httpNetwork()
-  const callee = fork(PROGRAM, { execArgv: ['--conditions=holdfast-src'] })
+  const callee = fork(PROGRAM, { execArgv: [...NODE_FLAGS] })
   try {
     const [{ origin }] = await once(callee, 'message')
     const send = (path: string) => network.send(String(origin), outgoingRequest({ path }))

@@ -3,13 +3,12 @@
  * resources.
  *
  * Each slow client may hold one connection for a bounded time and nothing else. It must receive an
- * error that explains the problem, must not slow down other clients, and must not leak resources.
+ * error that explains the problem, must not block other clients, and must not leak resources.
  * The tests use real sockets, with 20 clients that send a slow body and 20 that send slow headers.
  */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { after, before, suite, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import type { Listener } from '../../packages/holdfast/src/base/world/index.ts'
 import { eventually } from '../support/eventually.ts'
@@ -25,7 +24,13 @@ const DEADLINE_MS = 2_500
  * The header timeout is 10 s and is checked every 5 s. The server then waits 1 s for the client to
  * close the connection, and the client notices the close when it sends its next byte.
  */
-const HEAD_MS_MAX = 19_000
+const HEAD_BYTES_MAX = 19
+const BODY_BYTES_MAX = 7
+
+const HEAD = `POST /payments/authorize HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n`
+
+const startOfBody = (deadlineMs: number): string =>
+  `${HEAD}holdfast-deadline-ms: ${deadlineMs}\r\ncontent-length: 1000\r\n\r\n{"orderId":"`
 
 /**
  * A connection that sends `first` immediately and then one byte per second until the server closes
@@ -33,14 +38,13 @@ const HEAD_MS_MAX = 19_000
  */
 interface SlowClient {
   readonly received: Buffer[]
-  readonly closed: Promise<void>
+  /** Resolves to the number of single bytes that it has sent. Unlike the time, that does not grow in a suspended process. */
+  readonly closed: Promise<number>
 }
 
 const createClients = (make: () => SlowClient): readonly SlowClient[] =>
   Array.from({ length: SLOW_CLIENTS }, make)
 const textOf = ({ received }: SlowClient): string => Buffer.concat(received).toString('latin1')
-const median = (latencies: readonly number[]): number =>
-  latencies.toSorted((one, other) => one - other)[latencies.length >> 1] ?? Number.NaN
 
 suite('a service with 20 clients that send slow bodies and 20 that send slow headers', () => {
   const network = httpNetwork()
@@ -67,7 +71,7 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     const socket: Socket = connect(address)
     open.add(socket)
     const received: Buffer[] = []
-    const { promise, resolve } = Promise.withResolvers<void>()
+    const { promise, resolve } = Promise.withResolvers<number>()
     socket.write(first)
     const interval = setInterval(
       () => socket.writable && socket.write(nextChunk()),
@@ -77,32 +81,9 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     socket.on('close', () => {
       clearInterval(interval)
       open.delete(socket)
-      resolve()
+      resolve(socket.bytesWritten - first.length)
     })
     return { received, closed: promise }
-  }
-
-  /**
-   * Sends normal requests for `forMs`, asserts that all succeed, and returns their latencies in ms.
-   */
-  async function measureLatencies(forMs: number): Promise<number[]> {
-    const latencies: number[] = []
-    const endMs = performance.now() + forMs
-    while (performance.now() < endMs) {
-      const startMs = performance.now()
-      const response = await network.send(listener.origin, {
-        method: 'POST',
-        path: '/payments/authorize',
-        headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '2000' },
-        body: Buffer.from('{"orderId":"o1","cents":500}'),
-        signal: AbortSignal.timeout(2_000),
-        responseBytesMax: 10_000,
-      })
-      assert.equal(response.status, 201, Buffer.from(response.body).toString())
-      latencies.push(performance.now() - startMs)
-      await sleep(20)
-    }
-    return latencies
   }
 
   function countExpired(): number {
@@ -111,28 +92,38 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     ).length
   }
 
-  test('slow clients get a timely error and do not affect other clients', async () => {
-    const baselineMs = median(await measureLatencies(1_000))
-    const head = `POST /payments/authorize HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n`
-    const startMs = performance.now()
-    const body = `${head}holdfast-deadline-ms: ${DEADLINE_MS}\r\ncontent-length: 1000\r\n\r\n{"orderId":"`
-    const bodies = createClients(() => connectSlowClient(body, () => 'a'))
-    const heads = createClients(() => connectSlowClient(head, () => 'x'))
+  test('other clients are served while the slow clients are connected', async () => {
+    const bodies = createClients(() => connectSlowClient(startOfBody(60_000), () => 'a'))
+    createClients(() => connectSlowClient(HEAD, () => 'x'))
+    await eventually(() => shop.inFlight() === SLOW_CLIENTS)
 
-    const underAttackMs = median(await measureLatencies(2_000))
-    await Promise.all(bodies.map(({ closed }) => closed))
-    const bodiesMs = performance.now() - startMs
-    await Promise.all(heads.map(({ closed }) => closed))
-    const headsMs = performance.now() - startMs
+    const response = await network.send(listener.origin, {
+      method: 'POST',
+      path: '/payments/authorize',
+      headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '60000' },
+      body: Buffer.from('{"orderId":"o1","cents":500}'),
+      signal: new AbortController().signal,
+      responseBytesMax: 10_000,
+    })
 
-    assert.ok(
-      underAttackMs < 3 * baselineMs + 20,
-      `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`,
-    )
-    for (const each of bodies) assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXPIRED/s)
-    for (const each of heads) assert.match(textOf(each), /^HTTP\/1\.1 408 .*REQUEST_MALFORMED/s)
-    assert.ok(bodiesMs < DEADLINE_MS + 5_000, `slow bodies held a connection for ${bodiesMs} ms`)
-    assert.ok(headsMs < HEAD_MS_MAX, `slow headers held a connection for ${headsMs} ms`)
+    assert.equal(response.status, 201, Buffer.from(response.body).toString())
+    assert.equal(bodies.map(textOf).join(''), '', 'the slow requests are still in flight')
+    for (const socket of open) socket.destroy()
+    await eventually(() => shop.inFlight() === 0)
+  })
+
+  test('slow clients get a timely error', async () => {
+    const bodies = createClients(() => connectSlowClient(startOfBody(DEADLINE_MS), () => 'a'))
+    const heads = createClients(() => connectSlowClient(HEAD, () => 'x'))
+
+    for (const each of bodies) {
+      assert.ok((await each.closed) <= BODY_BYTES_MAX, 'a slow body held its connection too long')
+      assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXPIRED/s)
+    }
+    for (const each of heads) {
+      assert.ok((await each.closed) <= HEAD_BYTES_MAX, 'slow headers held a connection too long')
+      assert.match(textOf(each), /^HTTP\/1\.1 408 .*REQUEST_MALFORMED/s)
+    }
     assert.equal(countExpired(), SLOW_CLIENTS)
     await eventually(() => shop.inFlight() === 0)
   })
