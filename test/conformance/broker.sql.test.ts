@@ -37,7 +37,7 @@ const noted: Message = {
 }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
 
   /** Creates an HTTP push broker for a consumer whose handler calls `consume` as its last step. */

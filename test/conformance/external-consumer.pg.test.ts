@@ -65,7 +65,7 @@ test('a plain HTTP server can parse each event according to the specification, i
   await new Promise<void>((resolve) => consumer.listen(0, '127.0.0.1', resolve))
   const address = consumer.address()
   assert.ok(address !== null && typeof address === 'object')
-  const database = await eventDatabase(await postgres.fresh())
+  const database = await eventDatabase(await postgres.fresh('core'))
   const network = httpNetwork()
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
   const { system, orders } = eventSystem(undefined, { contentMode: 'binary' })

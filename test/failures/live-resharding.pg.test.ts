@@ -10,8 +10,7 @@ import { engines } from '../support/databases.ts'
 const TIMEOUT = { timeoutMs: 60_000 }
 
 for (const engine of engines) {
-  const open = async (): Promise<MoveRig> =>
-    MoveRig.open(await engine.fresh(), [await engine.fresh(), await engine.fresh()])
+  const open = async (): Promise<MoveRig> => MoveRig.onEngine(engine)
 
   test(`${engine.name}: copying and then switching loses a write and repeats another`, async () => {
     await using rig = await open()

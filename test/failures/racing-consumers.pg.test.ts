@@ -20,7 +20,7 @@ import {
 
 const MESSAGES = Array.from({ length: byLevel({ push: 3, full: 30 }) }, (_, n) => n)
 
-const database = await eventDatabase(await postgres.fresh())
+const database = await eventDatabase(await postgres.fresh('core'))
 after(() => database.close())
 
 /** Returns how many times each message took effect. */

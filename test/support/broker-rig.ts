@@ -90,8 +90,8 @@ export class Rig {
     options: RigOptions = {},
   ): Promise<Rig> {
     const [emitter, consumer] = await Promise.all([
-      eventDatabase(await postgres.fresh()),
-      eventDatabase(await postgres.fresh()),
+      eventDatabase(await postgres.fresh('core')),
+      eventDatabase(await postgres.fresh('core')),
     ])
     const rig = new Rig({ emitter, consumer }, options, createTestBroker)
     if (rig.testBroker.createBroker.isKafka === true) {

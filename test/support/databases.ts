@@ -1,28 +1,27 @@
 /**
- * Provides an empty database on each engine, for tests that run SQL.
+ * Provides a new database on each engine, for tests that run SQL. It is empty unless the test names a template, which
+ * every test should do that can (`migrated-templates.ts`).
  *
- * PGlite runs in memory on this thread. An instance is emptied and reused when possible, because
- * starting one takes a third of a second. PostgreSQL is a real server (`postgres-server.ts`) in a
+ * PGlite runs in memory on this thread (`pglite-instances.ts`). PostgreSQL is a real server (`postgres-server.ts`) in a
  * temporary directory. It starts on first use, once per test process, and each test gets its own
  * database on it, which lasts until the end of the test's file.
  *
  * @example
  * for (const engine of engines) {
  *   test(`${engine.name}: a claim is made once`, async () => {
- *     await using fresh = await engine.fresh()
+ *     await using fresh = await engine.fresh('core')
  *     const database = openDatabase(fresh, world)
  *   })
  * }
  */
 import { after } from 'node:test'
 import { Client } from 'pg'
-import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { createRoles } from './documented-roles.ts'
+import type { Template } from './migrated-templates.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
-import { TEMPLATES } from './pglite-template.ts'
+import { borrowPglite, closePgliteInstances } from './pglite-instances.ts'
 import { type SharedServer, startSharedServer } from './database-server.ts'
 
 /** A connection pool for a database that belongs to one test. */
@@ -33,7 +32,7 @@ export interface DatabaseEngine {
   readonly name: 'pglite' | 'postgres'
   /** True if the engine has several connections, so that transactions can overlap. */
   readonly isConcurrent: boolean
-  fresh(): Promise<FreshDatabase>
+  fresh(template?: Template): Promise<FreshDatabase>
 }
 
 /** The pool size of one test's database on PostgreSQL. */
@@ -42,18 +41,17 @@ const POOL_SIZE = 60
 export const pglite: DatabaseEngine = {
   name: 'pglite',
   isConcurrent: false,
-  async fresh() {
-    const connections =
-      spare.pop() ?? (await connectPglite({ templates: TEMPLATES, thread: 'main' }))
-    return withUrl(recycleOnClose(connections), undefined)
-  },
+  fresh: async (template) => withUrl(await borrowPglite(template), undefined),
 }
 
 export const postgres: DatabaseEngine = {
   name: 'postgres',
   isConcurrent: true,
-  async fresh() {
-    const url = await applyAccess(await freshPostgresUrl())
+  async fresh(template) {
+    // A restricted role has Holdfast's tables in a schema of its own.
+    const url = await applyAccess(
+      await freshPostgresUrl(access === 'restricted' ? undefined : template),
+    )
     return withUrl(connectPostgres({ url, poolSize: POOL_SIZE }), url)
   },
 }
@@ -76,10 +74,10 @@ export const engines: readonly DatabaseEngine[] = [pglite, postgres].filter(({ n
   engineNames.includes(name),
 )
 
-/** Creates an empty database on this process's PostgreSQL server and returns its URL. */
-export async function freshPostgresUrl(): Promise<string> {
+/** Creates a database on this process's PostgreSQL server and returns its URL. */
+export async function freshPostgresUrl(template?: Template): Promise<string> {
   server ??= startSharedServer()
-  return (await server).createDatabase(`test_${(databases += 1)}`)
+  return (await server).createDatabase(`test_${(databases += 1)}`, template)
 }
 
 /** Registers cleanup for a helper module whose state is shared by all test files of a process. */
@@ -100,64 +98,19 @@ export async function cleanUpFile(): Promise<void> {
 
 const fileCleanups: (() => Promise<unknown>)[] = []
 const cleanups: (() => Promise<unknown>)[] = []
-const spare: ConnectionPool[] = []
 let server: Promise<SharedServer> | undefined
 let pooler: Promise<PgBouncer> | undefined
 let databases = 0
-let hasEnded = false
 
 // Registered at module level, because a hook registered when the server starts would belong to the
 // first test.
 after(async () => {
   await Promise.all(cleanups.map((cleanup) => cleanup()))
-  hasEnded = true
-  await Promise.all(spare.map((connections) => connections.close()))
+  await closePgliteInstances()
   await (await pooler?.catch(() => undefined))?.[Symbol.asyncDispose]()
   // If the server did not start, the test that asked for it has already failed.
   await (await server?.catch(() => undefined))?.stop()
 })
-
-/** Wraps an instance for one test. After `close`, the test can no longer reach the instance. */
-function recycleOnClose(connections: ConnectionPool): ConnectionPool {
-  let closed: Promise<void> | undefined
-  return {
-    exclusive: connections.exclusive,
-    async acquire(waitMsMax) {
-      if (closed === undefined) return connections.acquire(waitMsMax)
-      throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the test has closed this database' })
-    },
-    close: () => (closed ??= recycle(connections)),
-  }
-}
-
-/**
- * Empties the database for the next test. Closes it if that fails, for example because the test
- * still holds its connection.
- */
-async function recycle(connections: ConnectionPool): Promise<void> {
-  // The `after` hooks of a file that runs alone follow this module's. An open PGlite has a timer that
-  // would keep the process alive.
-  if (hasEnded) return connections.close()
-  try {
-    const connection = await connections.acquire(1_000)
-    await connection.script(RESET_SQL)
-    connection.release({ broken: false })
-    spare.push(connections)
-  } catch {
-    await connections.close()
-  }
-  return undefined
-}
-
-const RESET_SQL = `
-  reset all;
-  discard temp;
-  do $$ declare name text; begin
-    for name in select nspname from pg_namespace where nspname !~ '^pg_|^information_schema$' loop
-      execute format('drop schema %I cascade', name);
-    end loop;
-  end $$;
-  create schema public`
 
 function withUrl(connections: ConnectionPool, url: string | undefined): FreshDatabase {
   return {

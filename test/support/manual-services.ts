@@ -87,7 +87,7 @@ export async function startServices(
 
 /** Opens an embedded database with these tables, on the world's clock. The test must close it. */
 export async function manualDatabase(world: ManualWorld, tables: string): Promise<Database> {
-  const opened = openDatabase(await pglite.fresh(), world)
+  const opened = openDatabase(await pglite.fresh('core'), world)
   await migrate(opened, [{ number: 1, name: 'tables', sql: tables }])
   return opened
 }

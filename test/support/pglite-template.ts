@@ -24,7 +24,8 @@ export async function openTemplate(): Promise<Blob> {
   return openAsBlob(await getTemplate())
 }
 
-async function getTemplate(): Promise<string> {
+/** The path of the shared template. */
+export async function getTemplate(): Promise<string> {
   const template = await ensureTemplate(TEMPLATES, 'main')
   return template ?? assert.fail('another process did not finish the PGlite template in time')
 }

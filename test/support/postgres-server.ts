@@ -1,7 +1,8 @@
 /** A temporary PostgreSQL server for tests, stress runs and benchmarks. The caller must stop it. */
 import { execFile, execFileSync, spawn } from 'node:child_process'
-import { createHmac, hash, pbkdf2Sync } from 'node:crypto'
-import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { createHmac, hash, pbkdf2Sync, randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { chown, mkdtemp, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -81,7 +82,7 @@ export async function startPostgres(
   parent?: string,
 ): Promise<PostgresServer> {
   const directory = await createPostgresDirectory(undefined, parent)
-  await directory.initialize('data', 'password')
+  await unpackCluster(directory)
   const port = await freePorts(1)
   const flags = [...SETTINGS, `port=${port}`, ...settings].flatMap((setting) => ['-c', setting])
   let server = await launch(directory, flags)
@@ -100,6 +101,26 @@ export async function startPostgres(
       await directory.remove()
     },
   }
+}
+
+/** Creates the data directory `data` from an archive of the output of `initdb`, which is several times faster. */
+async function unpackCluster(directory: PostgresDirectory): Promise<void> {
+  const { bin, options } = directory
+  const tar = (...args: string[]) => promisify(execFile)('tar', args, { cwd: options.cwd })
+  const { mtimeMs } = await stat(join(bin, 'postgres'))
+  const key = hash('sha1', [bin, mtimeMs, process.getuid?.(), process.env['TZ']].join())
+  const archive = join(tmpdir(), `holdfast-initdb-${key}.tar`)
+  if (!existsSync(archive)) {
+    await directory.initialize('data', 'password')
+    const partial = `${archive}.${randomBytes(4).toString('hex')}`
+    await tar('-cf', partial, '--exclude=data/pg_wal/0*', 'data')
+    return rename(partial, archive)
+  }
+  await tar('-xpf', archive)
+  // Holdfast tells servers apart by their system identifiers. This file begins with one, whose last byte has the sign.
+  // `pg_resetwal` then repairs the file's checksum, and writes a WAL segment with the new identifier.
+  await writeFile(join(options.cwd, 'data/global/pg_control'), randomBytes(7), { flag: 'r+' })
+  await promisify(execFile)(join(bin, 'pg_resetwal'), ['--force', 'data'], options)
 }
 
 async function launch(

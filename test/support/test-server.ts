@@ -90,7 +90,7 @@ export async function createDatabaseWithTables(
   engine: DatabaseEngine,
   tables: string,
 ): Promise<Database> {
-  const database = openDatabase(await engine.fresh(), realWorld(new ManualNetwork()))
+  const database = openDatabase(await engine.fresh('core'), realWorld(new ManualNetwork()))
   await migrate(database, [{ number: 1, name: 'tables', sql: tables }])
   return database
 }

@@ -293,7 +293,7 @@ export class AttemptRig implements AsyncDisposable {
 
 /** Returns a function that starts a rig. The rigs of a file share a database, which takes long to create. */
 export async function openRigs(): Promise<(kind: Kind, work: Work) => Promise<AttemptRig>> {
-  const pool = await postgres.fresh()
+  const pool = await postgres.fresh('virtual core')
   after(() => pool[Symbol.asyncDispose]())
   const time = new VirtualTime(pool)
   await time.install()

@@ -132,7 +132,10 @@ export class EventRig implements AsyncDisposable {
     handling: Handling = {},
   ): Promise<EventRig> {
     await using onFailure = new AsyncDisposableStack()
-    const pools = { shop: await engine.fresh(), mail: await engine.fresh() }
+    const pools = {
+      shop: await engine.fresh('virtual core'),
+      mail: await engine.fresh('virtual core'),
+    }
     const rig = onFailure.use(new EventRig(pools, transport, handling))
     await rig.time.install()
     await rig.start('mail', 'shop')

@@ -125,7 +125,8 @@ export class WorkRig implements AsyncDisposable {
     workers = 1,
   ): Promise<WorkRig> {
     await using onFailure = new AsyncDisposableStack()
-    const rig = onFailure.use(new WorkRig(await engine.fresh(), driver, work))
+    const pool = await engine.fresh(driver.table === 'job' ? 'virtual jobs' : 'virtual core')
+    const rig = onFailure.use(new WorkRig(pool, driver, work))
     await rig.time.install()
     do await rig.addWorker()
     while (rig.workers.length < workers)

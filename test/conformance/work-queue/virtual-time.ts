@@ -20,7 +20,7 @@ const atMicros = (micros: string): string =>
 /** A setting keeps `now()` constant until the end of the transaction. */
 const NOW = `coalesce(nullif(current_setting('virtual.now', true), ''), set_config('virtual.now', pg_sequence_last_value('virtual.micros')::text, true))::bigint`
 
-const SETUP = `create schema virtual; create sequence virtual.micros; select nextval('virtual.micros');
+const SETUP = `create schema virtual; create sequence virtual.micros; perform nextval('virtual.micros');
   create function virtual.now() returns timestamptz language plpgsql stable as $$ begin return ${atMicros(NOW)}; end $$;
   create function virtual.clock_timestamp() returns timestamptz language plpgsql as $$ begin return ${atMicros(`nextval('virtual.micros')`)}; end $$`
 
@@ -62,8 +62,13 @@ export class VirtualTime {
     return START_MS + this.nowMs
   }
 
+  /** Creates the clock in each database, unless it came from a `virtual` template. */
   install(): Promise<void> {
-    return this.#script(SETUP)
+    return this.#script(`do $install$ begin
+      if to_regnamespace('virtual') is not null then return; end if;
+      assert to_regnamespace('hf') is null, 'The tables read the real clock. Use a virtual template.';
+      ${SETUP};
+    end $install$`)
   }
 
   createProcess(pool: ConnectionPool = this.#pools[0]): VirtualProcess {

@@ -42,7 +42,7 @@ const MAIL = 'orders>mail'
 const isFull = (error: unknown): boolean => isHoldfastError(error, 'HF_OUTBOX_FULL')
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
 
   /**

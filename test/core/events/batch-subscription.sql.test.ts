@@ -55,7 +55,7 @@ const insert = (tx: unknown, steps: readonly Step[]) =>
   )
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
 
   /** `placed` goes to a batch handler, which calls `check` last. `noted` goes to an ordinary handler. */

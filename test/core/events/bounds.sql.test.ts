@@ -43,7 +43,7 @@ const nest = (levels: number): unknown =>
   Array.from({ length: levels }).reduce<unknown>((inner) => ({ inner }), 1)
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const relays = new Relays(database)
 

@@ -33,7 +33,7 @@ const inventory = service(contract('inventory', {}), db, {
 const shop = system('shop', { services: [service(orders, db, { handlers: {} }), inventory] })
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const world = manualWorld()
   const context = createTestContext({ system: shop, service: inventory }, { world, database })

@@ -57,7 +57,7 @@ const placed: Message = {
 }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const inventory = () => {
     const { system: shop, inventory: one } = eventSystem()

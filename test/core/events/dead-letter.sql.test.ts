@@ -35,7 +35,7 @@ import {
 const operator = { by: 'ada', reason: 'order was cancelled by phone' }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const relays = new Relays(database)
 

@@ -30,7 +30,7 @@ import {
   outboxSize,
 } from '../../support/event-world.ts'
 
-const database = await eventDatabase(await pglite.fresh())
+const database = await eventDatabase(await pglite.fresh('core'))
 after(() => database.close())
 const relays = new Relays(database)
 

@@ -20,7 +20,7 @@ import {
   manualWorld,
 } from '../../support/event-world.ts'
 
-const database = await eventDatabase(await postgres.fresh())
+const database = await eventDatabase(await postgres.fresh('core'))
 after(() => database.close())
 
 const PARTITION = { edge: EDGE, partition: 0 }

@@ -28,7 +28,7 @@ interface Plan {
   readonly Plans?: readonly Plan[]
 }
 
-const database = await eventDatabase(await postgres.fresh())
+const database = await eventDatabase(await postgres.fresh('core'))
 after(() => database.close())
 
 async function queryNumber(text: string): Promise<number> {

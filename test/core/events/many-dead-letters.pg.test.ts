@@ -31,7 +31,7 @@ async function fill(database: Database, id: string, error: string | null): Promi
 }
 
 test('50,000 keys that dead letters block do not delay other keys, and one redrive unblocks them all', async () => {
-  const database = await eventDatabase(await postgres.fresh())
+  const database = await eventDatabase(await postgres.fresh('core'))
   after(() => database.close())
   await fill(database, 'dead-', 'HF_HANDLER_FAILED: no')
   await fill(database, 'behind-', null)

@@ -17,7 +17,7 @@ import { eventually } from '../../support/eventually.ts'
 const placed = (key: string, n: number) => ({ event: 'placed', key, payload: { key, n } })
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const { system, orders: service } = eventSystem()
   const serviceContext = () =>

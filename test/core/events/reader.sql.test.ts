@@ -55,7 +55,7 @@ const createBatchBroker = (fails: (ids: readonly string[]) => boolean = () => fa
 }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const relays = new Relays(database)
 

@@ -26,7 +26,7 @@ const SCAN_TIMEOUT_MS = 60_000
 const COUNT_LEASES = `select count(*)::int as n from hf.lease where expires_at > clock_timestamp()`
 
 describe('the low watermarks of a relay', async () => {
-  const database = await eventDatabase(await postgres.fresh())
+  const database = await eventDatabase(await postgres.fresh('core'))
   const relays = new Relays(database)
   after(() => database.close())
   beforeEach(() => clear(database))

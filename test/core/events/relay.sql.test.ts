@@ -33,7 +33,7 @@ import {
 const TWO_BATCHES = numberedSteps('k', BATCH_SIZE_MAX + 1)
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const relays = new Relays(database)
 

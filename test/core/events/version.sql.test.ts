@@ -57,7 +57,7 @@ const throwingUpcaster = (): never => {
 }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const world = manualWorld()
   const nowMs = world.clock.wallMs()

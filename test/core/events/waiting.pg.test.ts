@@ -22,7 +22,7 @@ import { eventually } from '../../support/eventually.ts'
 
 type Writer = (database: Database) => Promise<unknown>
 
-const database = await eventDatabase(await postgres.fresh())
+const database = await eventDatabase(await postgres.fresh('core'))
 after(() => database.close())
 
 const OPERATOR = { by: 'ada', reason: 'checked' }

@@ -37,7 +37,7 @@ export interface JsonResponse {
 
 /** Starts the host on a new database. */
 export async function openHost(): Promise<TestHost> {
-  const connections = await postgres.fresh()
+  const connections = await postgres.fresh('core')
   const service = paymentsService()
   let elapsedMs = 0
   // The database runs in real time. The host's clock is frozen so that it does not shed load on a

@@ -15,7 +15,7 @@ const REGISTRY = registerOperations(FEATURES)
 
 /** Opens a new database. A function that awaits `held` runs until `release` is called or the test ends. */
 export async function openStoredWork(t: TestContext, knownName = 'unrelated') {
-  const pool = await postgres.fresh()
+  const pool = await postgres.fresh('jobs')
   const environment = { DATABASE_URL: pool.url ?? assert.fail(), HOLDFAST_LOG_OUTPUT: 'none' }
   const resources = new AsyncDisposableStack()
   const { promise: held, resolve: release } = Promise.withResolvers<void>()

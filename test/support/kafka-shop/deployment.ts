@@ -38,8 +38,8 @@ export class Deployment {
       HOLDFAST_LOG_LEVEL: process.env['TEST_LOGS'] ? 'warn' : 'error',
       HOLDFAST_KAFKA_URL: url,
       HOLDFAST_KAFKA_REPLICAS: String(replicas),
-      DATABASE_URL_ORDERS: await freshPostgresUrl(),
-      DATABASE_URL_LEDGER: await freshPostgresUrl(),
+      DATABASE_URL_ORDERS: await freshPostgresUrl('core'),
+      DATABASE_URL_LEDGER: await freshPostgresUrl('core'),
     })
   }
 

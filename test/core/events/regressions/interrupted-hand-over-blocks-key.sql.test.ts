@@ -13,7 +13,7 @@ import { eventDatabase } from '../../../support/event-world.ts'
 
 for (const engine of engines)
   test(`${engine.name}: an event stays on the queue if the next one cannot be unblocked`, async (context) => {
-    const database = await eventDatabase(await engine.fresh())
+    const database = await eventDatabase(await engine.fresh('core'))
     context.after(() => database.close())
     await enqueueReceived(database, EDGE, [storedEvent('a1', 'a'), storedEvent('a2', 'a')], [])
     const item = await claimEvent(database, 'a1')

@@ -24,7 +24,7 @@ const failIfBad = (message: Message): void => {
 }
 
 for (const engine of engines) {
-  const database = await eventDatabase(await engine.fresh())
+  const database = await eventDatabase(await engine.fresh('core'))
   after(() => database.close())
   const relays = new Relays(database)
 

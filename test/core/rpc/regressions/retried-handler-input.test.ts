@@ -62,7 +62,7 @@ const storeService = service(store, db, {
   ],
 })
 const shop = system('shop', { services: [service(feed, db, { handlers: {} }), storeService] })
-const database = await eventDatabase(await pglite.fresh())
+const database = await eventDatabase(await pglite.fresh('core'))
 after(() => database.close())
 const context = createTestContext(
   { system: shop, service: storeService },

@@ -38,7 +38,7 @@ export async function callConsole<Name extends keyof WorkRoutes>(
 
 /** Opens a new database. */
 export async function openRig(t: TestContext) {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('jobs')
   const service = 'worker'
 
   async function start(work: WorkerOptions, release = 'v1') {

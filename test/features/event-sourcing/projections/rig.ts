@@ -111,7 +111,7 @@ export class Rig implements AsyncDisposable {
   }
 
   static async create(): Promise<Rig> {
-    await using fresh = await postgres.fresh()
+    await using fresh = await postgres.fresh('projections')
     return new Rig(fresh.url ?? '')
   }
 

@@ -105,7 +105,7 @@ export class StreamRig implements AsyncDisposable {
   /** Starts a service, or replaces it with another release. */
   async deploy(name: Name, release: Release): Promise<void> {
     await this.#hosts.get(name)?.drain()
-    const pool = this.#pools.get(name) ?? (await this.#engine.fresh())
+    const pool = this.#pools.get(name) ?? (await this.#engine.fresh('core'))
     this.#pools.set(name, pool)
     const services = {
       bank: this.#declareOwner(release),

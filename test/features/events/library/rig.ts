@@ -8,7 +8,7 @@ import { eventually } from '../../../support/eventually.ts'
 import { SEEN_TABLE } from './orders.ts'
 
 export async function openApplication(t: TestContext) {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('workflows')
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
   const pool = new pg.Pool({ connectionString: url })
   await pool.query(SEEN_TABLE)

@@ -7,15 +7,10 @@ import { createMover } from '../../../../packages/holdfast/src/features/sharding
 import { recoverStalledCutOvers } from '../../../../packages/holdfast/src/features/sharding/moves/stalled-cut-overs.ts'
 import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
 import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
-import { type DatabaseEngine, engines } from '../../../support/databases.ts'
+import { engines } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
-import { isFull } from '../../../support/level.ts'
-import { type ExtraTables, MoveRig, unreachable } from './rig.ts'
+import { MoveRig, unreachable } from './rig.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
-
-async function open(engine: DatabaseEngine, extra?: ExtraTables): Promise<MoveRig> {
-  return MoveRig.open(await engine.fresh(), [await engine.fresh(), await engine.fresh()], extra)
-}
 
 const SLOW_SEAL = `
   create function wait() returns trigger language plpgsql as 'begin perform pg_sleep(0.7); return new; end';
@@ -28,7 +23,7 @@ const HANDED_OVER = /,"handed-over"\]/
 for (const engine of engines) {
   test(`${engine.name}: a check that falls back to held lists what the tables lack for logical`, async () => {
     const sql = 'create table tickets (id text primary key, owner text not null);'
-    await using rig = await open(engine, { tables: ['tickets'], sql })
+    await using rig = await MoveRig.onEngine(engine, { tables: ['tickets'], sql })
     const shards = rig.moverShards().map(({ name, database }) => ({ name, database }))
     const mover = createMover({ service: rig.declared.wallets, world: rig.world, shards })
 
@@ -39,7 +34,7 @@ for (const engine of engines) {
   })
 
   test(`${engine.name}: rows arrive byte for byte, and a revert brings them back`, async () => {
-    await using rig = await open(engine, VALUE_TABLES)
+    await using rig = await MoveRig.onEngine(engine, VALUE_TABLES)
     const [owner, other] = [rig.ownerIn(1), rig.ownerIn(2)]
     for (const each of [other, owner]) await insertValues(rig, each)
     const values = await readValues(rig, 'a', owner)
@@ -61,12 +56,9 @@ for (const engine of engines) {
     await assert.rejects(rig.mover().revert(move.id), /is already reverted: .* on 'a'/)
     await rig.assertIntact()
   })
-}
 
-// A push runs the remaining tests only on PostgreSQL.
-for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')) {
   test(`${engine.name}: a retry that straddles a move replays its response`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const request = await rig.deposit(rig.ownerIn(1))
 
     await rig.move({ buckets: [1], to: 'b' })
@@ -76,7 +68,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: idempotency records and runs from before sharding follow their key`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const owner = rig.ownerIn(1)
     const request = await rig.deposit(owner)
     await rig.call('scheduleBonus', { owner })
@@ -102,7 +94,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: timers and delayed events move, and E2: order holds`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const [busy, sleeper] = [rig.ownerIn(1), rig.ownerIn(2)]
     const inFlight = Promise.withResolvers<void>()
     const arrived = Promise.withResolvers<void>()
@@ -139,7 +131,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: a mover that is killed anywhere leaves one owner, and can be resumed or reverted`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     for (let bucket = 0, isKilled = true; isKilled; bucket += 1) {
       const request = await rig.deposit(rig.ownerIn(bucket))
       const { id } = await rig.start({ buckets: [bucket], to: 'b' })
@@ -169,7 +161,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: O1, O3: the target opens after the seal, and the directory follows`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const { id } = await rig.start({ buckets: [1], to: 'b' })
     const seen = new Set<string>()
     const observe = async (): Promise<void> => {
@@ -193,7 +185,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: F2, F3: a paused mover that wakes up changes nothing`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const points = [/'prepared', schema/, SEALED, HANDED_OVER, /,"cleaning"\]/]
     for (const [bucket, point] of points.entries()) {
       await rig.deposit(rig.ownerIn(bucket))
@@ -221,7 +213,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: the service ends the pause of a mover that was killed`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     for (const [bucket, point] of [SEALED, HANDED_OVER].entries()) {
       await rig.deposit(rig.ownerIn(bucket))
       const { id } = await rig.start({ buckets: [bucket], to: 'b' })
@@ -243,7 +235,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: a target that is full, goes down or loses its copy costs nothing`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     await rig.deposit(rig.ownerIn(1))
     const request = { buckets: [1], to: 'b' }
 
@@ -285,7 +277,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: a source that loses the hand-over in a failover is closed again`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const loseHandOver = async (bucket: number, phase: string, state: string): Promise<string> => {
       await rig.deposit(rig.ownerIn(bucket))
       const { id } = await rig.start({ buckets: [bucket], to: 'b' })
@@ -317,7 +309,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
 
   test(`${engine.name}: a bucket of many batches moves, unless it does not fit into the pause`, async () => {
     const sql = 'create table items (owner text not null, n int, wallet text references wallets)'
-    await using rig = await open(engine, { tables: ['items'], sql })
+    await using rig = await MoveRig.onEngine(engine, { tables: ['items'], sql })
     const [owner, other] = [rig.ownerIn(1), rig.ownerIn(2)]
     for (const each of [owner, other]) await rig.deposit(each)
     const { id } = await rig.start({ buckets: [1], to: 'b' })
@@ -347,7 +339,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: bad requests and unsuitable shards are refused before anything is copied`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const request = { buckets: [1], to: 'b' }
     const refuses = (change: object, message: RegExp, mover = rig.mover()): Promise<void> =>
       assert.rejects(mover.start({ ...request, ...change }), { code: 'HF_MOVE_REFUSED', message })
@@ -411,7 +403,7 @@ for (const engine of engines.filter(({ name }) => isFull || name === 'postgres')
   })
 
   test(`${engine.name}: each holding table has every column of its original`, async () => {
-    await using rig = await open(engine)
+    await using rig = await MoveRig.onEngine(engine)
     const columns = (table: string): Promise<unknown[]> =>
       rig.column(
         'a',

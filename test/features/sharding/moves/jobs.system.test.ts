@@ -89,7 +89,10 @@ for (const method of ['held', 'logical'] as const)
   test(`after a ${method} move, ignore-until-finished still adds no job to an unfinished one`, async () => {
     let runs = 0
     const failOnce = async () => assert.notEqual((runs += 1), 1)
-    await using rig = await openOnServers(2, { declare: (shards) => declare(shards, failOnce) })
+    await using rig = await openOnServers(2, {
+      template: 'jobs',
+      declare: (shards) => declare(shards, failOnce),
+    })
     const sweep = () => rig.call('sweep', { owner: rig.ownerIn(1) })
     const until = (shard: string, statuses: string) =>
       eventually(
@@ -110,6 +113,7 @@ for (const method of ['held', 'logical'] as const)
 
 test('a release whose shardBy gives a waiting job another bucket reports that', async () => {
   await using rig = await openOnServers(2, {
+    template: 'jobs',
     declare: (shards) => declare(shards, async () => assert.fail()),
   })
   const reports = () => rig.errors.map(String).filter((each) => each.includes('`shardBy`'))

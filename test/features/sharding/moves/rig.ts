@@ -32,8 +32,10 @@ import {
   nodeTimers,
   type World,
 } from '../../../../packages/holdfast/src/base/world/index.ts'
+import type { DatabaseEngine } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'
+import type { Template } from '../../../support/migrated-templates.ts'
 import { AUDIT_TABLES, declareWallets, WALLET_TABLES, type WalletSystem } from './system.ts'
 
 /** A database that the rig closes when it is disposed of. */
@@ -45,6 +47,8 @@ export interface ExtraTables {
   readonly sql?: string
   /** Replaces the declarations. */
   readonly declare?: (shards: readonly string[]) => WalletSystem
+  /** The template of the shards. @defaultValue 'workflows' */
+  readonly template?: Template
 }
 
 /**
@@ -89,6 +93,13 @@ export class MoveRig implements AsyncDisposable {
   /** The running instance of the wallets. */
   get host(): ServiceHost {
     return this.#hosts.at(-1) ?? assert.fail()
+  }
+
+  /** Starts the wallets on two shards of one engine. */
+  static async onEngine(engine: DatabaseEngine, extra?: ExtraTables): Promise<MoveRig> {
+    const template = extra?.template ?? 'workflows'
+    const shards = [await engine.fresh(template), await engine.fresh(template)]
+    return MoveRig.open(await engine.fresh('core'), shards, extra)
   }
 
   static async open(
@@ -350,7 +361,12 @@ function recording(connection: Connection, sent: string[]): Connection {
 }
 
 /** Deposits for the owners until it is stopped. Every fifth response is lost, and repeated later. */
-export function startLoad(rig: MoveRig, owners: readonly string[], clients = 4): AsyncDisposable {
+export function startLoad(
+  rig: MoveRig,
+  owners: readonly string[],
+  clients = 4,
+  pauseMs = 10,
+): AsyncDisposable {
   let isRunning = true
   let count = 0
   const lost: string[] = []
@@ -363,7 +379,7 @@ export function startLoad(rig: MoveRig, owners: readonly string[], clients = 4):
       const due = isRunning ? lost.splice(0, lost.length - 10) : lost.splice(0)
       for (const each of due) await rig.repeat(each)
       if (!isRunning) return
-      await delay(10)
+      await delay(pauseMs)
     }
   }
   const done = Promise.allSettled(Array.from({ length: clients }, client))

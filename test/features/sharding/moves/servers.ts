@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { afterAllFiles, betweenFiles } from '../../../support/databases.ts'
 import { type SharedServer, startSharedServer } from '../../../support/database-server.ts'
+import type { Template } from '../../../support/migrated-templates.ts'
 import { type ExtraTables, MoveRig, type RigDatabase } from './rig.ts'
 
 /** By default, a server starts a replication worker only every 5 seconds. */
@@ -35,14 +36,19 @@ export function connect(url: string): RigDatabase {
   }
 }
 
-async function fresh(server: SharedServer = assert.fail()): Promise<RigDatabase> {
-  return connect(await server.createDatabase(`moves_${(databases += 1)}`))
+async function fresh(
+  template: Template,
+  server: SharedServer = assert.fail(),
+): Promise<RigDatabase> {
+  return connect(await server.createDatabase(`moves_${(databases += 1)}`, template))
 }
 
 /** Starts the wallets with each shard on a server of its own. */
 export async function openOnServers(shards: number, extra?: ExtraTables): Promise<MoveRig> {
   servers ??= Promise.all(SETTINGS.map((own) => startSharedServer([...COMMON, ...own])))
   const running = await servers
-  const pools = await Promise.all(running.slice(0, shards).map(fresh))
-  return MoveRig.open(await fresh(running.at(-1)), pools, extra)
+  const pools = await Promise.all(
+    running.slice(0, shards).map((server) => fresh(extra?.template ?? 'workflows', server)),
+  )
+  return MoveRig.open(await fresh('core', running.at(-1)), pools, extra)
 }

@@ -38,6 +38,8 @@ import { openOnServers } from './servers.ts'
 
 const DEFERRED = { name: 'deferred', version: 1 }
 
+const LOAD_PAUSE_MS = byLevel({ push: 60, full: 10 })
+
 const FAILING = 'select name from hf.projection where attempts > 0'
 
 const HELD_BUCKETS = `
@@ -51,6 +53,7 @@ const REPLICATION_WORKERS = 'select from pg_stat_subscription where pid is not n
 function open(beforeDeferred?: () => Promise<void> | void): Promise<MoveRig> {
   return openOnServers(2, {
     sql: PROJECTION_TABLES,
+    template: 'projections',
     declare: (shards) => declareEventSourced(shards, beforeDeferred),
   })
 }
@@ -111,7 +114,7 @@ async function rebuildAll(rig: MoveRig): Promise<void> {
 for (const method of ['logical', 'held'] as const) {
   test(`${method}: each event is applied once across moves and a revert under load, and by a rebuild`, async () => {
     // The projection is slow, so that it has a backlog whenever writes are held.
-    await using rig = await open(() => sleep(nodeTimers, 20))
+    await using rig = await open(() => sleep(nodeTimers, 2 * LOAD_PAUSE_MS))
     const buckets = [1, 2, 3, 4]
     await deposit(rig, buckets, 4)
     {
@@ -121,6 +124,7 @@ for (const method of ['logical', 'held'] as const) {
           rig,
           buckets.map((bucket) => rig.ownerIn(bucket)),
           byLevel({ push: 1, full: 2 }),
+          LOAD_PAUSE_MS,
         ),
       )
       const { id } = await rig.move({ buckets: [1, 2], to: 'b', method })
@@ -143,6 +147,7 @@ for (const method of ['logical', 'held'] as const)
   test(`${method}: a parked stream moves with its bucket, and the new shard applies its missing events`, async () => {
     await using rig = await openOnServers(2, {
       sql: `${PROJECTION_TABLES} alter table deferred add constraint short check (cardinality(versions) < 3);`,
+      template: 'projections',
       declare: (shards) => declareEventSourced(shards, undefined, 'park-stream'),
     })
     const PARKED = 'select last_version - version from hf.projection_parked'

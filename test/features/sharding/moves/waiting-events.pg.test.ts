@@ -60,9 +60,9 @@ async function assertSurvived(
 }
 
 test('waiting events are delivered once and in order after a move', async () => {
-  await using rig = await MoveRig.open(await postgres.fresh(), [
-    await postgres.fresh(),
-    await postgres.fresh(),
+  await using rig = await MoveRig.open(await postgres.fresh('core'), [
+    await postgres.fresh('workflows'),
+    await postgres.fresh('workflows'),
   ])
 
   await assertSurvived(rig, 'b', () => rig.move({ buckets: [1, 2, 3], to: 'b' }))
@@ -76,7 +76,10 @@ test('waiting events are delivered once and in order after a failover', async ()
   using address = await startAddress(cluster.primary)
   const pool = connectPostgres({ url: address.url })
   const shard = Object.assign(pool, { url: address.url, [Symbol.asyncDispose]: () => pool.close() })
-  await using rig = await MoveRig.open(await postgres.fresh(), [shard, await postgres.fresh()])
+  await using rig = await MoveRig.open(await postgres.fresh('core'), [
+    shard,
+    await postgres.fresh('workflows'),
+  ])
 
   await assertSurvived(rig, 'a', async () => {
     await cluster.primary.crash()

@@ -11,8 +11,7 @@ const DOCS = { tables: ['docs'], sql: 'create table docs (owner text not null)' 
 const COUNT = 'select count(*)::int from docs'
 
 for (const engine of engines) {
-  const open = async (): Promise<MoveRig> =>
-    MoveRig.open(await engine.fresh(), [await engine.fresh(), await engine.fresh()], DOCS)
+  const open = async (): Promise<MoveRig> => MoveRig.onEngine(engine, DOCS)
 
   test(`${engine.name}: a row that appears behind the clean-up is deleted too`, async () => {
     await using rig = await open()

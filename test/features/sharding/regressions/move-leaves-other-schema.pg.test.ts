@@ -33,8 +33,7 @@ test('every table of Holdfast is classified', () => {
 })
 
 for (const engine of engines) {
-  const open = async (extra?: ExtraTables): Promise<MoveRig> =>
-    MoveRig.open(await engine.fresh(), [await engine.fresh(), await engine.fresh()], extra)
+  const open = async (extra?: ExtraTables): Promise<MoveRig> => MoveRig.onEngine(engine, extra)
 
   test(`${engine.name}: an undeclared table in another schema prevents the start`, async () => {
     await assert.rejects(open({ sql: PAYMENTS }), /billing.payment is in neither/)

@@ -11,9 +11,12 @@ import { MoveRig } from '../moves/rig.ts'
 for (const engine of engines) {
   for (const release of ['old', 'new'] as const) {
     test(`${engine.name}: the ${release} release reverts a move that has not copied the streams`, async () => {
-      const shards = [await engine.fresh(), await engine.fresh()]
-      const extra = { sql: PROJECTION_TABLES, declare: declareEventSourced }
-      await using rig = await MoveRig.open(await engine.fresh(), shards, extra)
+      const extra = {
+        template: 'projections',
+        sql: PROJECTION_TABLES,
+        declare: declareEventSourced,
+      } as const
+      await using rig = await MoveRig.onEngine(engine, extra)
       const service = { ...rig.declared.wallets, streams: [], projections: [] }
       const old = createMover({ service, world: rig.world, shards: rig.moverShards() })
       const { id } = await old.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 40_000 })

@@ -13,8 +13,7 @@ const MOVING = Array.from({ length: BUCKETS - 2 }, (_, index) => index + 2)
 for (const engine of engines) {
   for (const outcome of ['completed', 'reverted'] as const) {
     test(`${engine.name}, ${outcome}: keys are bound during the pause of a move`, async () => {
-      const shards = [await engine.fresh(), await engine.fresh()]
-      await using rig = await MoveRig.open(await engine.fresh(), shards)
+      await using rig = await MoveRig.onEngine(engine)
       const [owner, other] = [rig.ownerIn(0), rig.ownerIn(1)]
       const assertBound = async (): Promise<void> => {
         for (const request of rig.acknowledged.keys()) {

@@ -62,7 +62,7 @@ export class Rig implements AsyncDisposable {
 
   static async create(names: readonly string[] = ['a', 'b']): Promise<Rig> {
     const urls = new Map<string, string>()
-    for (const name of names) urls.set(name, await freshPostgresUrl())
+    for (const name of names) urls.set(name, await freshPostgresUrl('workflows'))
     return new Rig(urls)
   }
 

@@ -143,7 +143,8 @@ class ThreadEngine implements Engine {
   }
 }
 
-class LocalEngine implements Engine {
+/** A database that is open in the current thread. */
+export class LocalEngine implements Engine {
   onLost: (error: Error) => void = () => {}
   readonly #database: OpenPglite
 

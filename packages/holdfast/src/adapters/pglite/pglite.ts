@@ -27,7 +27,14 @@ import {
 } from '../../base/world/index.ts'
 import { FileLock } from './file-lock.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
-import { type Engine, hasWorkerFile, openInCurrentThread, openInWorker } from './engine.ts'
+import {
+  type Engine,
+  hasWorkerFile,
+  LocalEngine,
+  openInCurrentThread,
+  openInWorker,
+} from './engine.ts'
+import type { OpenPglite } from './open.ts'
 import { ensureTemplate } from './template.ts'
 import { PgliteStream } from './duplex-stream.ts'
 import { Semaphore } from '../postgres/semaphore.ts'
@@ -97,6 +104,12 @@ export async function connectPglite(options: PgliteOptions = {}): Promise<Connec
     lock?.release()
     throw await toOpenError(directory, error)
   }
+}
+
+/** Creates the pool of an in-memory database that the caller has opened. Closing the pool closes it. */
+export function connectOpenPglite(database: OpenPglite): Promise<ConnectionPool> {
+  const open = async (): Promise<Engine> => new LocalEngine(database)
+  return PglitePool.start({ directory: undefined, lock: undefined, open })
 }
 
 /** What is needed to open the database, and to reopen it after a failure. */
