@@ -1,5 +1,5 @@
 /**
- * A fake carrier that implements `parcels.openapi.json` and can fail in several ways.
+ * A fake carrier that implements `parcels.ts` and can fail in several ways.
  *
  * Modes:
  *   - `healthy`: responds normally.

@@ -1,8 +1,8 @@
 /**
  * A carrier client that uses a Holdfast edge. The route handlers do not change.
  *
- * The carrier is an external service. Its contract, `parcels.ts`, is generated from its OpenAPI
- * document, and the edge validates every request and response against it.
+ * The carrier is an external service. The edge validates every request and response against its
+ * contract, `parcels.ts`.
  */
 import assert from 'node:assert/strict'
 import { edge } from 'holdfast'

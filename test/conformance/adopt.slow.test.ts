@@ -4,7 +4,6 @@
  * unreliable carrier, both with a handwritten client and through the edge.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
@@ -14,7 +13,6 @@ import { shippingWithEdge } from '../../examples/adopt/with-edge.ts'
 import { shippingWithWrappedFetch } from '../../examples/adopt/with-wrapped-fetch.ts'
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
-import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
 import { eventually } from '../support/eventually.ts'
 
 /** A request that takes this long has hung, even on a loaded machine. */
@@ -180,24 +178,4 @@ for (const name of Object.keys(frameworks)) {
       )
     })
   })
-}
-
-test('the carrier contract matches the output of `holdfast import openapi`', () => {
-  const document: unknown = JSON.parse(
-    readFileSync(new URL('../../examples/adopt/parcels.openapi.json', import.meta.url), 'utf8'),
-  )
-  const generated = importOpenApi(document, 'parcels')
-  const committed = readFileSync(
-    new URL('../../examples/adopt/parcels.ts', import.meta.url),
-    'utf8',
-  )
-
-  assert.ok(typeof generated === 'object')
-  assert.equal(stripFormatting(committed), stripFormatting(generated.text))
-  assert.deepEqual(generated.warnings, [])
-})
-
-/** Removes the whitespace and trailing commas that the formatter adds. */
-function stripFormatting(text: string): string {
-  return text.replaceAll(/\s+/g, '').replaceAll(/,(?=[}\])])/g, '')
 }

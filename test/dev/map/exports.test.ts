@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { importOpenApi, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
+import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../../packages/dev/src/map/index.ts'
 import {
   command,
@@ -203,14 +203,12 @@ test('OpenAPI: named schemas are inlined for path and query parameters', () => {
   ])
 })
 
-test('OpenAPI: an operation with all fields in the path has no body and can be imported', () => {
+test('OpenAPI: an operation with all fields in the path has no body', () => {
   const one = z.object({ orderId: z.string() })
   const cancel = command({ input: one, http: { route: 'DELETE /orders/:orderId' } })
   const document = generateOpenApi(singleServiceSystem({ cancel }))
 
   assert.equal(at(document, 'paths', '/orders/{orderId}', 'delete')['requestBody'], undefined)
-  const read = importOpenApi(document, 'lone')
-  assert.deepEqual(typeof read === 'object' && read.warnings, [])
 })
 
 test('OpenAPI: routes that differ only in parameter names share the path of the first route', () => {

@@ -302,9 +302,6 @@ function addAnalysisCommands(cli: Command): void {
       .summary('generate deployment files, OpenAPI, clients, alerts and more')
       .description('export declarations in formats that other tools read'),
   )
-  addImportCommands(
-    cli.command('import').description('generate a contract from an API description'),
-  )
 }
 
 const DEPLOY_SETTINGS = `
@@ -376,17 +373,4 @@ function addExportCommands(cli: Command): void {
     .action(async (folder, options) =>
       (await import('./export.ts')).exportRedisPermissions(folder, options),
     )
-}
-
-function addImportCommands(cli: Command): void {
-  cli
-    .command('openapi')
-    .description('generate the contract of an external service from its OpenAPI document')
-    .argument('<file>', 'OpenAPI 2.0, 3.0 or 3.1 document in JSON or YAML')
-    .option('--name <name>', 'contract name (default: the file name)')
-    .option('--operation <names...>', 'import these operations, by operationId')
-    .option('--tag <tags...>', 'import the operations with these tags')
-    .option('--idempotency-header <name>', "the provider's header for idempotency keys")
-    .option('--trust-responses', 'type successful responses without validating them')
-    .action(async (file, options) => (await import('./import.ts')).importContract(file, options))
 }

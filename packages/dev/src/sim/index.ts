@@ -58,7 +58,6 @@ export { signWebhook, SIMULATED_WEBHOOK_SECRET, type WebhookToSign } from './clu
 export { readEvents, type ServerSentEvent } from './cluster/streamed-responses.ts'
 export { chooseNeglectedFaults } from './run/neglected-faults.ts'
 export { warn } from './node/warn.ts'
-export { readDocument } from './node/read-document.ts'
 export { type PublishedMessage, publishMessage } from './cluster/publish.ts'
 export type { OverrideOptions } from './cluster/direct-access.ts'
 export { createWorkerProgram } from './cluster/program.ts'

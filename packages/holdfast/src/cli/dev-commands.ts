@@ -21,7 +21,6 @@ const DEV_COMMANDS = [
   'explain',
   'contracts',
   'export',
-  'import',
 ]
 
 /** Adds the development commands, or placeholders that say how to install them. */

@@ -92,14 +92,14 @@ const RESERVED_HEADER =
   /^(holdfast-.*|traceparent|tracestate|baggage|cookie|(proxy-)?authorization|content-(type|length|encoding)|accept-encoding|connection|keep-alive|transfer-encoding|upgrade|expect|host)$/i
 
 /** Returns true if a contract may send its own value in this header. */
-export function isSendableHeader(name: unknown): boolean {
+function isSendableHeader(name: unknown): boolean {
   return (
     typeof name === 'string' && /^[\w!#$%&'*+.^`|~-]+$/.test(name) && !RESERVED_HEADER.test(name)
   )
 }
 
 /** Returns true for an empty string, or a URL path without a final slash or dot segments. */
-export function isBasePath(path: string): boolean {
+function isBasePath(path: string): boolean {
   return /^(\/(?!\.\.?(\/|$))[\w.~%:@=+,-]+)*$/.test(path)
 }
 

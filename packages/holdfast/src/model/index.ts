@@ -361,13 +361,7 @@ export type {
   ShardKeyFunction,
   ShardKeyType,
 } from './sharding/sharding-options.ts'
-export {
-  type ExternalConventions,
-  type FieldStyle,
-  isBasePath,
-  isSendableHeader,
-  ROUTE_PARAMETER,
-} from './external-route.ts'
+export { type ExternalConventions, type FieldStyle, ROUTE_PARAMETER } from './external-route.ts'
 export type {
   CredentialsContext,
   CredentialsSource,
