@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { readdir, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import {
   AclOperations,
   AclPermissionTypes,
@@ -16,7 +17,7 @@ import {
   ResourceTypes,
   stringSerializers,
 } from '@platformatic/kafka'
-import { contract, external, service, sql, subscribe, system } from 'holdfast'
+import { contract, external, service, sql, subscribe, system, topic, withPrepare } from 'holdfast'
 import { kafka } from 'holdfast/kafka'
 import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
 import { Pool } from 'pg'
@@ -31,6 +32,7 @@ import { KafkaCluster, runKafkaClass } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 import { shardedShop } from '../support/kafka-shop/sharded/system.ts'
 import { declareShop, type Step } from '../support/kafka-shop/system.ts'
+import { byLevel } from '../support/level.ts'
 
 let cluster: KafkaCluster
 let admin: Admin
@@ -92,6 +94,11 @@ async function write(...args: Parameters<typeof toMessages>): Promise<void> {
   await producer.send({ messages: toMessages(...args) })
 }
 
+async function writeKeys(name: string, n: number, ...keys: readonly string[]): Promise<void> {
+  const messages = keys.map((key) => ({ topic: name, key, value: JSON.stringify({ key, n }) }))
+  await producer.send({ messages })
+}
+
 async function resume(shop: Deployment): Promise<void> {
   const { code, errors } = await shop.cli('kafka', 'resume', 'ledger', `${shop.name}.in`)
   assert.equal(code, 0, errors)
@@ -104,12 +111,12 @@ async function waitForHealth({ services }: RunningSystem, code: string): Promise
   }, `health names ${code}`)
 }
 
-async function writeWithJava(topic: string, steps: readonly Step[], codec = 'none'): Promise<void> {
+async function writeWithJava(name: string, steps: readonly Step[], codec = 'none'): Promise<void> {
   await runKafkaClass(
     [
       'org.apache.kafka.tools.ConsoleProducer',
       `--bootstrap-server=${cluster.brokers.join()}`,
-      `--topic=${topic}`,
+      `--topic=${name}`,
       '--property=parse.key=true',
       `--compression-codec=${codec}`,
     ],
@@ -118,11 +125,11 @@ async function writeWithJava(topic: string, steps: readonly Step[], codec = 'non
 }
 
 /** Returns the partition, headers, key and value of each message. */
-async function readWithJava(topic: string, count: number): Promise<string[][]> {
+async function readWithJava(name: string, count: number): Promise<string[][]> {
   const output = await runKafkaClass([
     'org.apache.kafka.tools.consumer.ConsoleConsumer',
     `--bootstrap-server=${cluster.brokers.join()}`,
-    `--topic=${topic}`,
+    `--topic=${name}`,
     '--from-beginning',
     `--max-messages=${count}`,
     ...['partition', 'headers', 'key'].map((each) => `--property=print.${each}=true`),
@@ -256,8 +263,8 @@ test('deleted offsets stop their partition until an operator resumes it (kafka-n
   await waitForHealth(running, 'HF_BROKER_DATA_LOST')
   assert.deepEqual(await shop.seen(1), { b: [1] })
   await eventually(async () => {
-    const [topic] = (await running.inspect())[0]?.database?.topics ?? []
-    return topic?.lag === 3 && topic.stoppedPartitions === 1
+    const [measured] = (await running.inspect())[0]?.database?.topics ?? []
+    return measured?.lag === 3 && measured.stoppedPartitions === 1
   }, 'the lag is measured')
   const status = await shop.cli('kafka', 'status')
   assert.equal(status.code, 1)
@@ -451,7 +458,7 @@ test('a backlog continues after a slow handler and a rebalance (platformatic#228
 })
 
 test('idle partitions do not delay a busy one (kafkajs#806)', async () => {
-  await using shop = await deploy('idle', 100)
+  await using shop = await deploy('idle', byLevel({ push: 10, full: 100 }))
   await shop.start('ledger')
   const latenciesMs = []
   for (const n of upTo(10)) {
@@ -711,6 +718,141 @@ test('a second deployment with the same name is refused by the group, and takes 
     create or replace function hf.database_identity() returns text language sql as $$ select '${identity}' $$;
     update hf.restore set identity = hf.database_identity()`)
   await eventually(async () => (await twin.count()) > 0, 'the twin has a partition')
+})
+
+// A small compressed batch that expands to a huge one must have a bounded cost.
+test('an oversized message becomes a dead letter with its position', async () => {
+  await using shop = await deploy('oversized')
+  const name = 'oversized.in'
+  const send = async (key: string, ...values: readonly string[]): Promise<unknown> =>
+    producer.send({
+      compression: 'zstd',
+      messages: values.map((value) => ({ topic: name, key, value })),
+    })
+  await send('a', 'x'.repeat(150e6))
+  await send('b', 'x'.repeat(9e6))
+  for (const key of ['b', 'c']) await send(key, JSON.stringify({ key, n: 1 }))
+  await send('d', 'x'.repeat(40e6), 'x'.repeat(40e6))
+  await send('c', JSON.stringify({ key: 'c', n: 2 }))
+  await shop.start('ledger')
+
+  await shop.waitForError(/HF_BROKER_DATA_LOST.*the 2 messages from offset 4 on exceed/)
+  const dead = "hf.waiting_event where status = 'parked' and length(payload::text) < 1000"
+  await eventually(async () => (await shop.count(dead)) === 2, 'both are dead letters')
+  for (const offset of [0, 1])
+    assert.equal(await shop.count(`${dead} and error ~ 'offset ${offset},.*exceeds'`), 1)
+  assert.deepEqual(await shop.seen(1), { c: [1] })
+  await resume(shop)
+  assert.deepEqual(await shop.seen(2), { c: [1, 2] })
+})
+
+test('other keys and topics are handled while handlers hang', async () => {
+  await using resources = new AsyncDisposableStack()
+  const payload = z.object({ key: z.string(), n: z.int() })
+  const other = contract('other', {
+    hooks: topic('hooks', { payload }),
+    payments: topic('payments', { payload }),
+  })
+  for (const name of ['hooks', 'payments']) await createTopic(name)
+  const shop = resources.use(await Deployment.create('hanging', cluster.url))
+
+  const released = Promise.withResolvers<void>()
+  const hanging: AbortSignal[] = []
+  const hang = async (key: string, signal: AbortSignal): Promise<void> => {
+    if (!key.startsWith('slow')) return
+    hanging.push(signal)
+    await released.promise
+  }
+  const insert = 'insert into seen (key, n) values ($1, $2)'
+  const ledger = service(
+    contract('ledger', {}),
+    sql({ migrations: new URL('../support/kafka-shop/ledger/', import.meta.url) }),
+    {
+      handlers: {},
+      subscriptions: [
+        subscribe(
+          other.hooks,
+          withPrepare(
+            async ({ event, signal }) => hang(event.key, signal),
+            async ({ tx, event }) => void (await tx.query(insert, [event.key, event.n])),
+          ),
+        ),
+        subscribe(
+          other.payments,
+          async ({ tx, event }) => void (await tx.query(insert, [event.key, event.n])),
+        ),
+      ],
+    },
+  )
+  const running = await serve(
+    system('hanging', { services: [ledger], external: [external(other)] }),
+    { environment: shop.environment },
+  )
+  resources.defer(async () => running.drain())
+  resources.defer(() => released.resolve())
+  await writeKeys('hooks', 1, 'hook')
+  await writeKeys('payments', 1, 'payment')
+  await shop.seen(2)
+
+  const slow = ['slow1', 'slow2', 'slow3', 'slow4']
+  await writeKeys('hooks', 1, ...slow)
+  await eventually(() => hanging.length >= slow.length, 'the handlers hang')
+  await writeKeys('hooks', 2, 'slow1', 'hook')
+  await writeKeys('payments', 2, 'payment')
+
+  assert.deepEqual(await shop.seen(4), { hook: [1, 2], payment: [1, 2] })
+  assert.ok(!hanging.some(({ aborted }) => aborted), 'the others have waited for a timeout')
+  released.resolve()
+  assert.deepEqual((await shop.seen(9))['slow1'], [1, 2])
+})
+
+test('a replay runs each event of its range through one subscription once more, in order', async () => {
+  await using shop = await deploy('replay', 2)
+  await shop.start('orders,ledger')
+  let count = 0
+  /** Returns a time after the events. Each message of the topic is written twice, with one ID. */
+  const send = async (...numbers: number[]): Promise<string> => {
+    await shop.send(
+      'placed',
+      numbers.map((n) => ({ key: 'edge', n })),
+    )
+    const messages = [...numbers, ...numbers].map((n) => ({
+      topic: 'replay.in',
+      key: 'topic',
+      value: JSON.stringify({ key: 'topic', n }),
+      headers: { ce_id: String(n) },
+    }))
+    await producer.send({ messages })
+    await shop.seen((count += 2 * numbers.length))
+    await pause(5)
+    return new Date().toISOString()
+  }
+  const [from, to] = [await send(1), await send(2, 3), await send(4)]
+  const replay = (event: string, ...more: string[]) =>
+    shop.cli('kafka', 'replay', 'ledger', event, '--from', from, '--to', to, '--by', 'ada', ...more)
+
+  assert.match(
+    (await replay('orders.placed')).out,
+    /Nothing was changed. Pass --yes to handle 2 events again/,
+  )
+  assert.equal((await shop.count('hf.waiting_event')) + (await shop.count('hf.audit')), 0)
+  await shop.ledger.query('begin; lock table seen')
+  assert.match((await replay('orders.placed', '--yes')).out, /^2 events will be handled again/)
+  assert.match((await replay('orders.placed', '--yes')).errors, /has not been handled yet/)
+  await shop.ledger.query('commit')
+  assert.deepEqual(await shop.seen(10), { edge: [1, 2, 3, 4, 2, 3], topic: [1, 2, 3, 4] })
+  await replay('billing.invoiced', '--yes')
+  await eventually(async () => (await shop.count('hf.waiting_event')) === 0, 'the queue is empty')
+
+  assert.deepEqual(await shop.seen(12), { edge: [1, 2, 3, 4, 2, 3], topic: [1, 2, 3, 4, 2, 3] })
+  assert.equal(
+    await shop.count(`hf.audit where actor = 'ada' and count = 2 and action like 'replay from %'`),
+    2,
+  )
+
+  shop.environment['HOLDFAST_KAFKA_URL'] = ''
+  delete shop.environment['HOLDFAST_KAFKA_REPLICAS']
+  assert.match((await replay('orders.placed')).errors, /only Kafka keeps an event[^]*backfill job/)
 })
 
 test('without Kafka, a service starts and commits, health says why, and it recovers (platformatic#206)', async () => {
