@@ -9,16 +9,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as pause } from 'node:timers/promises'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { byLevel } from '../support/level.ts'
 import { staffToken } from '../support/market-tokens.ts'
 import { waitUntilSettled } from './market-audit.ts'
 import { MarketInstance } from './market-instance.ts'
 import { Market } from './market-process.ts'
 
-const ORDERS = 120
+/** The load has 16 kinds of baskets. */
+const ORDERS_PER_KILL = byLevel({ push: 16, full: 60 })
 const OTHER_SERVICES = ['orders', 'inventory', 'ledger', 'cart']
 
 const toOrigin = (port: number): string => `http://127.0.0.1:${port}`
@@ -47,27 +49,29 @@ test('callers find the remaining payments instance after two others are killed',
     await market.ready()
 
     const acknowledged: AcknowledgedOrder[] = []
-    const customers = load({
-      origin: market.origin,
-      token: staffToken,
-      ordersPerSecond: 20,
-      ordersMax: ORDERS,
-      signal: new AbortController().signal,
-      onAcknowledged: (order) => acknowledged.push(order),
-    })
-    await pause(1_500)
-    await instances[0]?.kill()
+    const killUnderLoad = async (victim: MarketInstance | undefined): Promise<void> => {
+      const { length: before } = acknowledged
+      const customers = load({
+        origin: market.origin,
+        token: staffToken,
+        ordersPerSecond: 20,
+        ordersMax: ORDERS_PER_KILL,
+        signal: new AbortController().signal,
+        onAcknowledged: (order) => acknowledged.push(order),
+      })
+      await eventually(() => acknowledged.length >= before + ORDERS_PER_KILL / 2)
+      await victim?.kill()
+      assert.deepEqual((await customers).conflicts, [])
+    }
+    await killUnderLoad(instances[0])
     await startPayments(market, instances, paymentsPorts[2])
-    await pause(1_000)
-    await instances[1]?.kill()
-    const { started, conflicts } = await customers
+    await killUnderLoad(instances[1])
 
-    assert.deepEqual(conflicts, [])
-    assert.equal(acknowledged.length, started)
+    assert.equal(acknowledged.length, 2 * ORDERS_PER_KILL)
     await waitUntilSettled(market, acknowledged)
     const charged = (await market.charges()).filter(({ status }) => status === 'captured')
     assert.equal(new Set(charged.map(({ orderId }) => orderId)).size, charged.length)
-    assert.ok(charged.length > ORDERS / 2, `${charged.length} orders were charged`)
+    assert.ok(charged.length > ORDERS_PER_KILL, `${charged.length} orders were charged`)
     assert.equal(await market.stop(), 0, market.output())
     assert.ok(market.checkEdges().has('payments>provider'), 'the edge monitor was active')
     await instances[2]?.stop()

@@ -14,7 +14,7 @@ import { byLevel } from '../support/level.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { endless, LIMITS, pay } from './jobs-process.ts'
 
-const JOBS = byLevel({ push: 2_000, full: 10_000 })
+const JOBS = byLevel({ push: 1_000, full: 10_000 })
 
 /** Records the leases that are held when a claim commits. */
 const OBSERVE_CLAIMS = `

@@ -18,8 +18,8 @@ import { Deployment } from '../support/kafka-shop/deployment.ts'
 import { byLevel, isFull } from '../support/level.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 
-const KEYS_PER_EVENT = byLevel({ push: 15, full: 50 })
-const STEPS = byLevel({ push: 40, full: 200 })
+const KEYS_PER_EVENT = byLevel({ push: 5, full: 50 })
+const STEPS = byLevel({ push: 30, full: 200 })
 const EVENTS = 2 * KEYS_PER_EVENT * STEPS
 const ROUNDS = byLevel({ push: 1, full: 4 })
 

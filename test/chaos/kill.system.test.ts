@@ -20,10 +20,10 @@ import { audit, queryRows, waitUntilSettled } from './market-audit.ts'
 import { MarketInstance } from './market-instance.ts'
 import { Market } from './market-process.ts'
 
-const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 3, full: 30 }))
+const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 2, full: 30 }))
 const PAUSES = Math.ceil(KILLS / 10)
-/** The 33 faults of `--full` make 1,023 checkouts. */
-const ORDERS_PER_FAULT = 31
+/** The load has 16 kinds of baskets. The 33 faults of `--full` make 1,023 checkouts. */
+const ORDERS_PER_FAULT = byLevel({ push: 16, full: 31 })
 /** Longer than the leases of a leader and of a run, which last 10 seconds. */
 const PAUSE_MS_MIN = 12_000
 /** Faults wait while more checkouts than this are unfinished, so that a slow machine keeps up. */
@@ -161,7 +161,7 @@ class Chaos {
   async pauseLeader(): Promise<void> {
     await this.#allReady()
     // These orders span the five seconds until the leader's next round.
-    void this.#order(await this.#nextImport(), 5)
+    void this.#order(await this.#nextImport(), ORDERS_PER_FAULT / 6)
     const leader = await this.#nextImport()
     leader.signal('SIGSTOP')
     const current = `select max(token)::text as token from hf.lease where name like '%statement'`

@@ -92,6 +92,7 @@ export class Market {
       HOLDFAST_URL_PROVIDER: this.providerOrigin,
       DATABASE_URL: undefined,
       ...marketIssuer.environment,
+      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
       EDGE_LOG: this.#edgeLog,
       ...overrides,
     }

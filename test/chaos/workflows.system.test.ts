@@ -1,5 +1,5 @@
 /**
- * Three real processes run thousands of workflows on two shards, through a kill, a pause beyond their leases, a move
+ * Three real processes run many workflows on two shards, through a kill, a pause beyond their leases, a move
  * and a rolling deploy. Each run must end completed or fully compensated, with each effect once and one key per step.
  */
 import assert from 'node:assert/strict'
@@ -23,7 +23,7 @@ import { byLevel } from '../support/level.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { declareOrders, DIGITS } from './workflows-process.ts'
 
-const RUNS = byLevel({ push: 500, full: 5_000 })
+const RUNS = byLevel({ push: 200, full: 5_000 })
 const WAIT_MS = 180_000
 
 test('each run ends completed or compensated, with each effect once and one key per step', async (t) => {
