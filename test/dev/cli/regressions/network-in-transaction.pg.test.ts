@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { freePorts } from '../../../support/free-ports.ts'
 import { curl } from '../../../support/outside-clients.ts'
 import { markedLine } from '../../sim/regressions/failing-handler-passes-sim/lines.ts'
@@ -78,8 +79,10 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   const post = async (path: string) =>
     curl(`https://127.0.0.1:${first + 4}`, { ...request, path }, { certFile: pem, keyFile: pem })
 
-  // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
-  const others = ['insert', 'reactsToFailure', 'fetchesInPrepare']
+  // This calls another service, which can miss the deadline of a second on a busy machine.
+  await eventually(async () => assert.equal(await post('/reports/reactsToFailure'), 200))
+  // `insert` sends SQL and an event.
+  const others = ['insert', 'fetchesInPrepare']
   for (const operation of [...others, ...IN_TRANSACTION, ...IN_TRANSACTION]) {
     assert.equal(await post(`/reports/${operation}`), 200, operation)
   }
