@@ -2,7 +2,7 @@
  * Decides how many test processes run at once, and how large each may grow.
  *
  * A process keeps every module that it has loaded. The simulator also keeps its PGlite instances for the next
- * simulation, at 90 MB each plus up to eight snapshots of 20 MB. Only a new process frees that memory, but its
+ * simulation, at 90 MB each plus up to twelve snapshots of 20 MB. Only a new process frees that memory, but its
  * first simulation takes ten to twenty seconds longer, so a process is kept for as long as the machine has room.
  */
 import { availableParallelism, totalmem } from 'node:os'

@@ -3,7 +3,8 @@
  *
  * Booting PostgreSQL takes seconds, and restoring its memory takes a few milliseconds. The first
  * database of every system uses the first instance, the second database uses the second, and so on.
- * Each instance has a snapshot of the empty database and one for each set of migrations.
+ * Each instance has a snapshot of the empty database and one for each set of migrations. A service's
+ * migrations start from a snapshot that has only Holdfast's tables.
  *
  * Invariants:
  *   L1. Every seed starts from identical state. Memory snapshots are used only if two restores of
@@ -37,7 +38,7 @@ import { withoutTimeouts } from './session-settings.ts'
 const BOOT_US = -86_400_000_000
 
 /** The maximum number of migrated snapshots per instance. Each takes about 20 MB. */
-const SNAPSHOTS_MAX = 8
+const SNAPSHOTS_MAX = 12
 
 /** Lists the tables that the migrations created, as quoted, schema-qualified names. */
 const TABLES = `
@@ -171,26 +172,28 @@ async function resetInstance(
     await postgres.restore(cached)
     return postgres
   }
-  const [oldest] = migrated.keys()
-  if (migrated.size >= SNAPSHOTS_MAX && oldest !== undefined) migrated.delete(oldest)
   migrated.set(key, await loadOrMigrate(instance, key, { migrations, features, statements }))
+  const [oldest] = migrated.keys()
+  if (migrated.size > SNAPSHOTS_MAX && oldest !== undefined) migrated.delete(oldest)
   return postgres
 }
 
 async function loadOrMigrate(
-  { postgres, empty }: Instance,
+  instance: Instance,
   key: string,
   contents: Pick<DatabaseContents, 'migrations'> & {
     readonly features: readonly FeatureTables[]
     readonly statements: readonly string[]
   },
 ): Promise<DatabaseSnapshot> {
+  const { postgres, empty } = instance
   const { migrations, features, statements } = contents
   const { portability } = postgres
   const getKey = (): string => `${portability?.identify(empty)} ${key} ${statements.join()}`
   const saved = portability && readCached(getKey)
   if (portability !== undefined && saved !== undefined) return portability.import(saved, empty)
-  await postgres.restore(empty)
+  const hasOnlyFramework = migrations.length === 0 && statements.length === 0
+  await (hasOnlyFramework ? postgres.restore(empty) : resetInstance(instance, [], features, []))
   await runInBootContext(async (world) => {
     await migrate(openDatabase(createDirectPool(postgres), world), migrations, { features })
   })
