@@ -13,7 +13,7 @@ test('all features work together during faults, moves and a deploy', async () =>
     ...scenario,
     previousVersion: declareSystem(1),
     seeds: byLevel({ push: 1, full: 4 }),
-    ...byLevel({ push: { faultDuration: '20s' } as const, full: {} }),
+    ...byLevel({ push: { faultDuration: '8s' } as const, full: {} }),
     // The smaller backlog still has enough jobs to take all eight slots.
     workload: (w) => runWorkload(w, byLevel({ push: { backlog: 8, rounds: 2 }, full: FULL_SIZE })),
   })

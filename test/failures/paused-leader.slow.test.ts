@@ -13,6 +13,7 @@ async function pauseBeforeEachEffect(checksToken: boolean): Promise<SimulationRe
   return simulateEachFault(createBooks({ checksToken }), importScenario, {
     matching: LEADER_PAUSES,
     runsMax: 12,
+    stopsAtFailure: true,
   })
 }
 

@@ -40,7 +40,7 @@ export const shop = contract('shop', {
 
 const toStock = edge(stock, { only: 'all', deadline: '2s' })
 
-/** Waits for three days, and is then compensated if the ID starts with `bad`. */
+/** Waits for a day, and is then compensated if the ID starts with `bad`. */
 const ship = workflow(shop, database, {
   name: 'ship',
   input: Item,
@@ -48,7 +48,7 @@ const ship = workflow(shop, database, {
   deadline: '7d',
   async run(w, item) {
     await w.call('take', toStock.take, item, { compensate: toStock.giveBack })
-    await w.sleep('wait', '3d')
+    await w.sleep('wait', '1d')
     await w.transaction('finish', ({ emit, log }) => {
       log.info('workflow step')
       if (item.id.startsWith('bad')) w.abort('bad')

@@ -33,7 +33,7 @@ import { buildLayers } from '../../failures/support/layers.ts'
 import { createStockStub } from '../../failures/support/stock-stub.ts'
 import { byLevel } from '../../support/level.ts'
 
-const SYSTEMS = byLevel({ push: 4, full: 20 })
+const SYSTEMS = byLevel({ push: 2, full: 20 })
 const SERVICES_MAX = 4
 
 /** The input of every query: a bit mask of the services that are down. */

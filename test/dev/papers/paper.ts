@@ -1,6 +1,6 @@
 /**
  * Types and helpers for reproducing published experiments with Holdfast's policies. `npm run
- * papers` prints the results, and `papers.slow.test.ts` checks them.
+ * papers` prints the results, and `papers.full.test.ts` checks them.
  */
 
 /**

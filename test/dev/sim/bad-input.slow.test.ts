@@ -16,6 +16,7 @@ import {
   CPU_MS_MAX,
   SAMPLE_INTERVAL_MS,
 } from '../../../packages/dev/src/sim/node/patch/watchdog-thread.ts'
+import { byLevel } from '../../support/level.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'
 
 interface BadProgram {
@@ -32,6 +33,15 @@ interface BadProgram {
 
 /** Long enough for the watchdog to notice the program and inspect its stack. */
 const HEAVY_CPU_MS = CPU_MS_MAX + 4 * SAMPLE_INTERVAL_MS
+
+/** This program is valid, because the CPU limit does not apply while a module loads. */
+const HEAVY_PROGRAM: BadProgram = {
+  // A program cannot read the real CPU time itself.
+  outside: `const { cpuUsage } = process; Reflect.set(globalThis, 'readCpuMs', () => cpuUsage().user / 1_000)`,
+  top: `const { readCpuMs } = globalThis as any; for (const end = readCpuMs() + ${HEAVY_CPU_MS}; readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`,
+  output: /no check failed, but the workload wrote nothing/,
+  exit: 0,
+}
 
 /** The cases by file name. The case that ends the process must be last. */
 const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
@@ -80,14 +90,7 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
     output: /fails is down: exited: TypeError: no configuration \(\S+\/fails\.ts:2\)/,
     exit: 1,
   },
-  // This program is valid, because the CPU limit does not apply while a module loads.
-  heavy: {
-    // A program cannot read the real CPU time itself.
-    outside: `const { cpuUsage } = process; Reflect.set(globalThis, 'readCpuMs', () => cpuUsage().user / 1_000)`,
-    top: `const { readCpuMs } = globalThis as any; for (const end = readCpuMs() + ${HEAVY_CPU_MS}; readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`,
-    output: /no check failed, but the workload wrote nothing/,
-    exit: 0,
-  },
+  ...byLevel({ push: {}, full: { heavy: HEAVY_PROGRAM } }),
   loops: {
     body: `for (;;) {}`,
     output:

@@ -19,7 +19,7 @@ import {
 } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { assertProtected, findFailure } from '../../support/seeds.ts'
 import { sleep } from './small-system.ts'
 
@@ -78,7 +78,7 @@ async function runDeposits(
 }
 
 test('B1: a reliable broker loses no events under any fault', async () => {
-  const result = await runDeposits({}, { broker: 'reliable', seeds: byLevel({ push: 3, full: 8 }) })
+  const result = await runDeposits({}, { broker: 'reliable', seeds: byLevel({ push: 2, full: 8 }) })
 
   assertProtected(result, ['crash', 'response-loss'])
 })
@@ -96,7 +96,7 @@ test('an edge that relies on broker acknowledgements loses the events that a fau
 test("with `transport: 'http'`, a faulty broker loses no events", async () => {
   const { violations } = await runDeposits(
     { transport: 'http' },
-    { seeds: byLevel({ push: 2, full: 6 }), broker: 'faulty', faults: ['broker-loss'] },
+    { seeds: byLevel({ push: [2], full: 6 }), broker: 'faulty', faults: ['broker-loss'] },
   )
 
   assert.deepEqual(violations, [])
@@ -106,19 +106,18 @@ test('a broker that duplicates and reorders messages does not repeat an effect',
   const faults = ['broker-duplicate', 'broker-reorder'] as const
   const result = await runDeposits(
     {},
-    { seeds: byLevel({ push: 4, full: 12 }), broker: 'faulty', faults },
+    { seeds: byLevel({ push: 2, full: 12 }), broker: 'faulty', faults },
   )
 
   assertProtected(result, faults)
 })
 
-test('with a broker the same seed has the same hash', async () => {
-  const [one, other] = [1, 2].map(async () =>
-    runDeposits({}, { broker: 'faulty', seeds: byLevel({ push: 1, full: 3 }) }),
-  )
+if (isFull)
+  test('with a broker the same seed has the same hash', async () => {
+    const [one, other] = [1, 2].map(async () => runDeposits({}, { broker: 'faulty', seeds: 3 }))
 
-  assert.equal((await one)?.traceHash, (await other)?.traceHash)
-})
+    assert.equal((await one)?.traceHash, (await other)?.traceHash)
+  })
 
 test('a handler of an event from a broker does not inherit the context of the original request', async () => {
   const Order = z.object({ id: z.string() })

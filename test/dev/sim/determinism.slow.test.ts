@@ -7,12 +7,14 @@ import { byLevel } from '../../support/level.ts'
 import { runForHash } from './run-for-hash.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'
 
-test('the same seeds give the same hash in one process, with faults and real SQL', async () => {
-  const first = await runForHash([1, 2, 3])
-  const again = await runForHash([1, 2, 3])
+test('with faults and real SQL, a seed gives the same hash again, and another seed gives another', async () => {
+  const first = await runForHash([1])
+  const other = await runForHash([2])
+  const again = await runForHash([1])
 
   assert.equal(again.traceHash, first.traceHash)
   assert.equal(again.events, first.events)
+  assert.notEqual(other.traceHash, first.traceHash)
 })
 
 const OTHER_LOCALE = { TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
@@ -20,7 +22,9 @@ const SMALL_HEAP = { TZ: 'America/St_Johns', NODE_OPTIONS: '--max-old-space-size
 
 test('another process gives the same hash, regardless of earlier seeds, locale, time zone and heap size', async () => {
   await runForHash([3])
-  const seeds = Array.from({ length: 17 }, (_, index) => index + 1)
+  const all = Array.from({ length: 17 }, (_, index) => index + 1)
+  // The seeds of a push have all the faults below.
+  const seeds = byLevel({ push: [9, 12, 16], full: all })
   const local = await runForHash(seeds, { isMultiInstance: true })
 
   for (const kind of [
@@ -53,10 +57,6 @@ async function hashInChild(
   )
   return stdout.trim()
 }
-
-test('another seed gives another hash', async () => {
-  assert.notEqual((await runForHash([1])).traceHash, (await runForHash([2])).traceHash)
-})
 
 test('a violating seed is replayed with a trace that ends at the violation', async () => {
   const { violations } = await runForHash([4], { hasFailingInvariant: true })

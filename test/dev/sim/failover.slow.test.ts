@@ -68,7 +68,7 @@ test('A1: a failover to a lagging standby loses the last acknowledged commits', 
 })
 
 test('no commit is lost if no standby is declared', async () => {
-  const { result, lost } = await runDeposits({ seeds: byLevel({ push: 2, full: SEEDS }) })
+  const { result, lost } = await runDeposits({ seeds: byLevel({ push: 1, full: SEEDS }) })
 
   assert.equal(result.faultsFired['failover'], undefined)
   assert.ok(lost.every((some) => some.length === 0))
@@ -77,8 +77,8 @@ test('no commit is lost if no standby is declared', async () => {
 test('a failover is deterministic and appears in the fault coverage of the database', async () => {
   const standby = { bank: '300ms' } as const
   const [one, other] = [
-    await runDeposits({ standby, seeds: 2 }),
-    await runDeposits({ standby, seeds: 2 }),
+    await runDeposits({ standby, seeds: [2] }),
+    await runDeposits({ standby, seeds: [2] }),
   ]
 
   assert.equal(one.result.traceHash, other.result.traceHash)

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { system } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { bank, smallSystem } from './small-system.ts'
 
 const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
@@ -82,16 +82,18 @@ test('faults affect individual instances, and nothing is lost or duplicated', as
     assert.ok(crashes.includes(name), `${name} never crashed: ${crashes.join()}`)
 })
 
-test('the same seed gives the same hash, and the default is one instance', async () => {
-  const [first, again] = [await runDeposits({ seeds: [7] }), await runDeposits({ seeds: [7] })]
-  assert.equal(again.traceHash, first.traceHash)
+// On a push, `determinism.slow.test.ts` repeats seeds with several instances.
+if (isFull)
+  test('the same seed gives the same hash, and the default is one instance', async () => {
+    const [first, again] = [await runDeposits({ seeds: [7] }), await runDeposits({ seeds: [7] })]
+    assert.equal(again.traceHash, first.traceHash)
 
-  const one = await runDeposits({ seeds: [7], instances: { bank: 1 } })
-  const none = await runDeposits({ seeds: [7], instances: {} })
+    const one = await runDeposits({ seeds: [7], instances: { bank: 1 } })
+    const none = await runDeposits({ seeds: [7], instances: {} })
 
-  assert.equal(one.traceHash, none.traceHash)
-  assert.notEqual(one.traceHash, first.traceHash)
-})
+    assert.equal(one.traceHash, none.traceHash)
+    assert.notEqual(one.traceHash, first.traceHash)
+  })
 
 /**
  * Requests each charge twice in sequence without injecting faults, and returns the failed checks.

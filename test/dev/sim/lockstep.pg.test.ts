@@ -16,7 +16,7 @@ import { banking } from '../../../examples/bank/system.ts'
 import { findPrograms } from '../../../packages/dev/src/sim/database/lockstep/programs.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 import { eventually } from '../../support/eventually.ts'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { selectSimulatorPrograms } from '../../support/postgres-server.ts'
 import { findProtectedRun } from '../../support/seeds.ts'
 import { project } from '../../support/sim-project.ts'
@@ -153,32 +153,34 @@ test('a service passes with crashes and lost connections, and a seed does not de
   assert.equal(after.traceHash, before.traceHash)
 })
 
-test('a service with read replicas survives failovers', async () => {
-  const { tickets, shop } = buildTicketShop({ sold: 'read-your-writes' })
-  const faults = ['failover', 'replica-pause'] as const
+// On a push, `read-replicas.slow.test.ts` does this on PGlite.
+if (isFull)
+  test('a service with read replicas survives failovers', async () => {
+    const { tickets, shop } = buildTicketShop({ sold: 'read-your-writes' })
+    const faults = ['failover', 'replica-pause'] as const
 
-  await findProtectedRun(
-    {
-      recorded: 7,
-      searchUpTo: byLevel({ push: 20, full: 4 }),
-      isReached: ({ faultsFired }) => faults.every((kind) => kind in faultsFired),
-    },
-    (seeds: readonly number[]) =>
-      simulate(shop, {
-        database: 'postgres',
-        seeds,
-        standby: { tickets: '300ms' },
-        faults,
-        workload: async (w) => {
-          for (let round = 0; round < 12; round += 1) {
-            await w.client(tickets).sell.outcome({ id: `${round}` })
-            await w.client(tickets).sold.outcome({})
-            await w.sleep('300ms')
-          }
-        },
-      }),
-  )
-})
+    await findProtectedRun(
+      {
+        recorded: 7,
+        searchUpTo: 4,
+        isReached: ({ faultsFired }) => faults.every((kind) => kind in faultsFired),
+      },
+      (seeds: readonly number[]) =>
+        simulate(shop, {
+          database: 'postgres',
+          seeds,
+          standby: { tickets: '300ms' },
+          faults,
+          workload: async (w) => {
+            for (let round = 0; round < 12; round += 1) {
+              await w.client(tickets).sell.outcome({ id: `${round}` })
+              await w.client(tickets).sold.outcome({})
+              await w.sleep('300ms')
+            }
+          },
+        }),
+    )
+  })
 
 test('if the programs are missing, the error says how to install them', () => {
   assert.throws(() => findPrograms('/nowhere', []), {
@@ -281,13 +283,14 @@ test('another transaction can come between statements that were sent together', 
   assert.equal(violations[0]?.check, 'adjacent')
 })
 
-test('the command uses PostgreSQL because it is installed, and says so', async (t) => {
-  const files = await project(t, {
-    'app.sim.js': `export const scenario = { programs: {}, allow: { emptyWorkload: true }, workload: (w) => w.sleep('1s') }`,
+if (isFull)
+  test('the command uses PostgreSQL because it is installed, and says so', async (t) => {
+    const files = await project(t, {
+      'app.sim.js': `export const scenario = { programs: {}, allow: { emptyWorkload: true }, workload: (w) => w.sleep('1s') }`,
+    })
+
+    const { output } = await files.node(MAIN, 'sim', '--seeds', '1')
+
+    assert.match(output, /steps on PostgreSQL/)
+    assert.match((await files.sim('--seeds', '1')).output, /steps on PGlite/)
   })
-
-  const { output } = await files.node(MAIN, 'sim', '--seeds', '1')
-
-  assert.match(output, /steps on PostgreSQL/)
-  assert.match((await files.sim('--seeds', '1')).output, /steps on PGlite/)
-})

@@ -15,7 +15,7 @@ import {
 } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../../packages/dev/src/sim/index.ts'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { assertProtected, findFailure } from '../../support/seeds.ts'
 import { createReminderSystem, every, reminders } from './reminder-system.ts'
 import { sleep } from './small-system.ts'
@@ -61,10 +61,10 @@ async function measureSleep(duration: Duration) {
   })
 }
 
-test('a delayed event of 10 minutes, 72 hours or 30 days costs about as much as one of 20 seconds', async () => {
+test('a delayed event of up to 30 days costs about as much as one of 20 seconds', async () => {
   const short = await measureDelay(20)
 
-  for (const seconds of [600, 72 * HOUR, 30 * DAY]) {
+  for (const seconds of byLevel({ push: [30 * DAY], full: [600, 72 * HOUR, 30 * DAY] })) {
     const long = await measureDelay(seconds)
     assert.ok(long.steps < 1.5 * short.steps, `${long.steps} steps, against ${short.steps}`)
     assert.ok(long.statements < 1.5 * short.statements)
@@ -208,29 +208,38 @@ test('clock drift does not add up over skipped time', async () => {
 
 const hasManyFaults = ({ faults }: Violation): boolean => faults.length > 3
 
-test('a bug behind a 72-hour timer is found and shrinks to at most three faults', async () => {
-  let mails: string[] = []
-  const buggy = createReminderSystem((id) => void mails.push(id))
-  const options: SimulateOptions = {
-    faults: ['duplicate', 'db-connection-lost', 'sql-error', 'response-loss'],
-    workload: async (w) => {
-      mails = []
-      await remindAfter(72 * HOUR, 12)?.(w)
-    },
-    finally: { 'each reminder is mailed once': () => new Set(mails).size === mails.length },
-  }
-  const result = await findFailure(
-    { recorded: 2, searchUpTo: 12, isFailure: ({ violations }) => violations.some(hasManyFaults) },
-    (seeds) => simulate(buggy, { ...options, seeds }),
-  )
-  const violation = result.violations.find(hasManyFaults)
-  assert.ok(violation !== undefined)
+// On a push, `long-timers-workflows.slow.test.ts` shrinks a failure behind a timer.
+if (isFull)
+  test('a bug behind a 72-hour timer is found and shrinks to at most three faults', async () => {
+    let mails: string[] = []
+    const buggy = createReminderSystem((id) => void mails.push(id))
+    const options: SimulateOptions = {
+      faults: ['duplicate', 'db-connection-lost', 'sql-error', 'response-loss'],
+      workload: async (w) => {
+        mails = []
+        await remindAfter(72 * HOUR, 12)?.(w)
+      },
+      finally: { 'each reminder is mailed once': () => new Set(mails).size === mails.length },
+    }
+    const result = await findFailure(
+      {
+        recorded: 2,
+        searchUpTo: 12,
+        isFailure: ({ violations }) => violations.some(hasManyFaults),
+      },
+      (seeds) => simulate(buggy, { ...options, seeds }),
+    )
+    const violation = result.violations.find(hasManyFaults)
+    assert.ok(violation !== undefined)
 
-  const explained = await explain(buggy, options, violation)
+    const explained = await explain(buggy, options, violation)
 
-  assert.ok(explained !== undefined && explained.faults.length <= 3, explained?.summary.join('\n'))
-  assert.match(explained.summary[0], /failed after 3d/)
-})
+    assert.ok(
+      explained !== undefined && explained.faults.length <= 3,
+      explained?.summary.join('\n'),
+    )
+    assert.match(explained.summary[0], /failed after 3d/)
+  })
 
 test('a run with a skip is deterministic, and its trace and diagram show the skip', async () => {
   const options = { seeds: [3, 3], keepTrace: true, workload: remindAfter(72 * HOUR, 2) }
@@ -250,20 +259,22 @@ test('waiting for timers does not use up the recovery timeout', async () => {
   })
 })
 
-test('a delayed event that is due but cannot be delivered is reported', async () => {
-  const broken = createReminderSystem(() => assert.fail('no address'))
-  const { violations } = await simulate(broken, {
-    ...QUIET,
-    recoveryTimeout: '10s',
-    workload: remindAfter(72 * HOUR),
-    allow: { errors: [{ operation: 'mailer<reminders.due', error: /no address/ }] },
-  })
+// On a push, `test/failures/poison-message.slow.test.ts` checks this report for an event without a delay.
+if (isFull)
+  test('a delayed event that is due but cannot be delivered is reported', async () => {
+    const broken = createReminderSystem(() => assert.fail('no address'))
+    const { violations } = await simulate(broken, {
+      ...QUIET,
+      recoveryTimeout: '10s',
+      workload: remindAfter(72 * HOUR),
+      allow: { errors: [{ operation: 'mailer<reminders.due', error: /no address/ }] },
+    })
 
-  assert.match(
-    violations[0]?.detail ?? '',
-    /reminders>mailer: 1 events dead-lettered after 34 attempts/,
-  )
-})
+    assert.match(
+      violations[0]?.detail ?? '',
+      /reminders>mailer: 1 events dead-lettered after 34 attempts/,
+    )
+  })
 
 test('work that sets timers forever ends the run with a report', async () => {
   for (const seconds of [HOUR, 5]) {

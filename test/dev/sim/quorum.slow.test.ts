@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Durability } from '../../../packages/holdfast/src/model/index.ts'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { byLevel, isFull } from '../../support/level.ts'
 import { createVault, vault } from '../../support/vault/vault.ts'
 
 const ITEMS = 30
@@ -17,7 +18,7 @@ async function storeItems(durability: Durability, options: Partial<SimulateOptio
   const timelines: number[] = []
   const result = await simulate(createVault(durability), {
     // In these seeds, a standby that has missed many commits is promoted.
-    seeds: [6, 8],
+    seeds: byLevel({ push: [6], full: [6, 8] }),
     faults: ['failover'],
     workload: async (world) => {
       acknowledged.length = 0
@@ -77,7 +78,7 @@ test('R1: commits wait for the standby, and a long outage makes writes fail fast
     const trace = result.trace?.join('\n') ?? ''
     if (!trace.includes('HF_DB_NO_QUORUM')) continue
     assert.match(trace, /committed locally but not replicated/)
-    assert.equal((await run(seed)).result.traceHash, result.traceHash)
+    if (isFull) assert.equal((await run(seed)).result.traceHash, result.traceHash)
     return
   }
   assert.fail('no seed lost the quorum')

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
 import { explain, simulate, type SimulateOptions, type Violation } from 'holdfast-dev/sim'
+import { byLevel } from '../../support/level.ts'
 import { createNotes, notes } from './rehearsed/system.ts'
 
 type Operation = 'write' | 'read' | 'prepared' | 'viaEvent' | 'viaWorkflow'
@@ -69,7 +70,10 @@ const ACCESSES: readonly (readonly [Operation, string, string])[] = [
   ['prepared', 'read rows of notes', 'select max(title) from notes'],
 ]
 
-for (const [operation, access, text] of ACCESSES)
+// Every fourth case includes a write, a locking read, a query and a prepare step.
+const SAMPLE = ACCESSES.filter((_, index) => index % 4 === 0)
+
+for (const [operation, access, text] of byLevel({ push: SAMPLE, full: ACCESSES }))
   test(`the rehearsal reports ${text}`, async () => {
     assert.deepEqual(await rehearse([...SETUP, [operation, 'ada', text]]), [
       `notes.${operation} uses only rows of its own bucket: it ${access} outside its bucket N: ${text}`,

@@ -9,7 +9,14 @@ import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { parseReproToken, simulateEach } from '../../../packages/dev/src/sim/index.ts'
 import { simulateEachFault } from '../../support/each-fault.ts'
 import { byLevel, isFull } from '../../support/level.ts'
-import { bank, bankScenario, deposit, POISON, shardedBank } from './sharded/system.ts'
+import {
+  bank,
+  bankScenario,
+  createShardedBank,
+  deposit,
+  POISON,
+  shardedBank,
+} from './sharded/system.ts'
 
 const busy = { ...bankScenario({ accounts: 3, deposits: 3 }), instances: { bank: 2 } }
 const small = bankScenario({ accounts: 1, deposits: 2 })
@@ -69,60 +76,61 @@ if (isFull)
     assert.equal(one.traceHash, other.traceHash)
   })
 
-test('a move survives crashes of the service and its shards', async () => {
-  const [idle] = await simulateEach(shardedBank, { ...small, ...engine, seeds: [1], plan: [] })
-  const moves = idle?.injectionPoints.filter((name) => name.startsWith('shard-move:')) ?? []
-  // A third of the way into the workload, a bucket has both data and traffic.
-  const move = moves[Math.floor(moves.length / 3)] ?? assert.fail()
+// On a push, `test/combined/simulation.slow.test.ts` crashes processes in a run with moves.
+if (isFull)
+  test('a move survives crashes of the service and its shards', async () => {
+    const [idle] = await simulateEach(shardedBank, { ...small, ...engine, seeds: [1], plan: [] })
+    const moves = idle?.injectionPoints.filter((name) => name.startsWith('shard-move:')) ?? []
+    // A third of the way into the workload, a bucket has both data and traffic.
+    const move = moves[Math.floor(moves.length / 3)] ?? assert.fail()
 
-  const { violations, faultsFired, seeds, coverage } = await simulateEachFault(
-    shardedBank,
-    { ...small, plan: [move] },
-    { matching: /^crash:/, runsMax: 7 * SCALE },
-  )
+    const { violations, faultsFired, seeds, coverage } = await simulateEachFault(
+      shardedBank,
+      { ...small, plan: [move] },
+      { matching: /^crash:/, runsMax: 7 * SCALE },
+    )
 
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['shard-move'] ?? 0) >= seeds - 1)
-  const crashed = coverage
-    .filter(({ faults }) => (faults['crash'] ?? 0) > 0)
-    .map(({ target }) => target)
-  for (const target of ['bank', 'db:bank']) assert.ok(crashed.includes(target), crashed.join())
-})
+    assert.deepEqual(violations, [])
+    assert.ok((faultsFired['shard-move'] ?? 0) >= seeds - 1)
+    const crashed = coverage
+      .filter(({ faults }) => (faults['crash'] ?? 0) > 0)
+      .map(({ target }) => target)
+    for (const target of ['bank', 'db:bank']) assert.ok(crashed.includes(target), crashed.join())
+  })
 
-test('a move finishes after a crash of the mover at each commit, or a revert at each step', async () => {
-  const move = 'shard-move:bank#1'
-  const run = async (...faults: string[]) => {
-    const options = { ...small, ...engine, seeds: [1], plan: [move, ...faults] }
-    const [result = assert.fail()] = await simulateEach(shardedBank, options)
-    assert.deepEqual(result.violations, [])
-    assert.deepEqual(result.faultsFired, [move, ...faults])
-    return result.injectionPoints
-  }
+// On a push, `test/features/sharding/moves/held.pg.test.ts` kills and reverts the mover at each step.
+if (isFull)
+  test('a move finishes after a crash of the mover at each commit, or a revert at each step', async () => {
+    const move = 'shard-move:bank#1'
+    const run = async (...faults: string[]) => {
+      const options = { ...small, ...engine, seeds: [1], plan: [move, ...faults] }
+      const [result = assert.fail()] = await simulateEach(shardedBank, options)
+      assert.deepEqual(result.violations, [])
+      assert.deepEqual(result.faultsFired, [move, ...faults])
+      return result.injectionPoints
+    }
 
-  const points = await run()
-  const reverts = points.filter((name) => name.startsWith('shard-revert:'))
-  const crashes = points.filter((name) => name.startsWith('crash:bank-mover'))
+    const points = await run()
+    const reverts = points.filter((name) => name.startsWith('shard-revert:'))
+    const crashes = points.filter((name) => name.startsWith('crash:bank-mover'))
 
-  assert.ok(reverts.length >= 4 && crashes.length >= 4)
-  for (const crash of sample(crashes, byLevel({ push: Math.ceil(crashes.length / 2), full: 8 })))
-    await run(crash)
-  for (const revert of sample(reverts, byLevel({ push: reverts.length, full: 3 }))) {
-    const later = (await run(revert)).filter((name) => name.startsWith('crash:bank-reverter'))
-    for (const crash of SCALE > 1 ? later : later.slice(3, 4)) await run(revert, crash)
-  }
-})
+    assert.ok(reverts.length >= 4 && crashes.length >= 4)
+    for (const crash of sample(crashes, 8)) await run(crash)
+    for (const revert of sample(reverts, 3)) {
+      const later = (await run(revert)).filter((name) => name.startsWith('crash:bank-reverter'))
+      for (const crash of SCALE > 1 ? later : later.slice(3, 4)) await run(revert, crash)
+    }
+  })
 
 test('a dead letter moves with its bucket and still blocks the events behind it', async () => {
-  const { violations, unreached } = await simulate(shardedBank, {
+  const { violations, unreached } = await simulate(createShardedBank(2), {
     seeds: [1],
     plan: ['shard-move:bank#3'],
-    faultDuration: '400s',
     recoveryTimeout: '10s',
-    skipIdleTime: false,
     allow: { errors: [{ operation: 'audit<bank.posted', error: /poisoned/ }] },
     workload: async (w) => {
       await deposit(w, { account: 'ada', id: POISON })
-      await w.sleep('300s')
+      await w.sleep('8s')
       await w.client(bank).deposit({ account: 'ada', id: 'behind' })
     },
     always: {
@@ -146,7 +154,7 @@ test('a dead letter moves with its bucket and still blocks the events behind it'
   )
   assert.match(
     violations[0]?.detail ?? '',
-    /^bank>audit: 1 events dead-lettered after 12 attempts, .*poisoned.* trace \w+$/,
+    /^bank>audit: 1 events dead-lettered after 2 attempts, .*poisoned.* trace \w+$/,
   )
 })
 

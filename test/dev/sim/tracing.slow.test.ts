@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import type { FinishedSpan, LogRecord } from 'holdfast/node'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { byLevel } from '../../support/level.ts'
+import { findProtectedRun } from '../../support/seeds.ts'
 import { assertComplete, pathsTo } from '../../support/spans.ts'
 import { shop, tracedShop } from '../../support/traced-shop.ts'
 
@@ -22,7 +23,7 @@ const scenario: SimulateOptions = {
   instances: { shop: 2, stock: 2 },
   workload: async (w) => {
     await placeOrders(w)
-    await w.sleep('4d')
+    await w.sleep('25h')
   },
 }
 
@@ -36,12 +37,12 @@ async function observe(options: Partial<SimulateOptions> = {}) {
     onLog: (line) => lines.push(line),
   })
   assert.deepEqual(violations, [])
-  return { spans, lines }
+  return { spans, lines, violations }
 }
 
 let undisturbed: ReturnType<typeof observe> | undefined
 
-test('a workflow that lasts for days stays in the trace of its request', async () => {
+test('a workflow that waits for a day stays in the trace of its request', async () => {
   const { spans } = await (undisturbed ??= observe())
 
   assertComplete(spans)
@@ -84,28 +85,26 @@ test('every kind of handler logs with the span, service, operation and caller', 
   ])
 })
 
+function hasRetryAndBatch({ spans }: { readonly spans: readonly FinishedSpan[] }): boolean {
+  const hasRetry = spans.some(
+    ({ kind, attributes }) => kind === 'client' && Number(attributes['holdfast.attempt']) > 1,
+  )
+  return hasRetry && spans.some(({ links }) => links.length > 0)
+}
+
 for (const [name, transport, recorded] of [
-  ['HTTP', {}, [4, 5]],
-  ['a broker', { broker: 'faulty' }, [2, 3]],
+  ['HTTP', {}, 4],
+  ['a broker', { broker: 'faulty' }, 3],
 ] as const) {
   test(`no parent is missing across retries, duplicates and batches over ${name}`, async () => {
     const faults = ['request-loss', 'response-loss', 'duplicate'] as const
-    const { spans } = await observe({
-      seeds: byLevel({ push: recorded, full: [2, 3, 4, 5] }),
-      faults,
-      workload: placeOrders,
-      ...transport,
-    })
+
+    const { spans } = await findProtectedRun(
+      { recorded, searchUpTo: 5, isReached: hasRetryAndBatch },
+      (seeds: readonly number[]) => observe({ seeds, faults, workload: placeOrders, ...transport }),
+    )
 
     assertComplete(spans)
-    const retries = spans.filter(
-      ({ kind, attributes }) => kind === 'client' && Number(attributes['holdfast.attempt']) > 1,
-    )
-    assert.ok(retries.length > 0, 'a call was retried')
-    assert.ok(
-      spans.some(({ links }) => links.length > 0),
-      'a batch had several events',
-    )
   })
 }
 

@@ -10,6 +10,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { suite, test, type TestContext } from 'node:test'
+import { isFull } from '../../support/level.ts'
 import { type Project, project } from '../../support/sim-project.ts'
 
 /** The input schema of the payments command, and the input that orders sends. */
@@ -49,24 +50,24 @@ async function createRepository(t: TestContext, current: Version): Promise<Proje
 }
 
 suite('two versions of a system together', () => {
-  test('a renamed field passes alone but fails next to the previous version', async (t) => {
+  test('a renamed field fails next to the previous version', async (t) => {
     const files = await createRepository(t, RENAMED)
 
-    const alone = await files.sim(...SEEDS)
     const mixed = await files.sim(...SEEDS, '--previous-version', 'git:HEAD')
 
-    assert.equal(alone.code, 0, alone.output)
     assert.equal(mixed.code, 1, mixed.output)
     assert.match(mixed.output, /orders>payments\.charge: HF_INPUT_INVALID/)
+    if (isFull) assert.equal((await files.sim(...SEEDS)).code, 0, 'it passes alone')
   })
 
-  test('a new optional field passes next to the previous version', async (t) => {
-    const files = await createRepository(t, WIDENED)
+  if (isFull)
+    test('a new optional field passes next to the previous version', async (t) => {
+      const files = await createRepository(t, WIDENED)
 
-    const { code, output } = await files.sim(...SEEDS, '--previous-version', 'git:HEAD')
+      const { code, output } = await files.sim(...SEEDS, '--previous-version', 'git:HEAD')
 
-    assert.equal(code, 0, output)
-  })
+      assert.equal(code, 0, output)
+    })
 
   test('an unknown revision is reported by name', async (t) => {
     const files = await createRepository(t, COMMITTED)
@@ -77,17 +78,18 @@ suite('two versions of a system together', () => {
     assert.match(output, /revision 'v9' does not exist in this repository/)
   })
 
-  test('a version without the git: prefix is rejected with an example', async (t) => {
-    const files = await createRepository(t, COMMITTED)
+  if (isFull)
+    test('a version without the git: prefix is rejected with an example', async (t) => {
+      const files = await createRepository(t, COMMITTED)
 
-    const { code, output } = await files.sim(...SEEDS, '--previous-version', 'v9')
+      const { code, output } = await files.sim(...SEEDS, '--previous-version', 'v9')
 
-    assert.equal(code, 2)
-    assert.match(
-      output,
-      /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/,
-    )
-  })
+      assert.equal(code, 2)
+      assert.match(
+        output,
+        /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/,
+      )
+    })
 })
 
 function write(files: Project, { input, sent }: Version): void {

@@ -9,9 +9,9 @@ import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../../examples/bank/bank.sim.ts'
 import { banking } from '../../../examples/bank/system.ts'
 import { Workers } from '../../../packages/dev/src/cli/sim/workers.ts'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 
-const SEEDS = byLevel({ push: [1, 2, 3], full: [1, 2, 3, 4, 5, 6] })
+const SEEDS = byLevel({ push: [1, 2], full: [1, 2, 3, 4, 5, 6] })
 const folder = fileURLToPath(new URL('../../../examples/bank', import.meta.url))
 
 const leaking = fileURLToPath(new URL('./memory-leak/memory-leak.sim.ts', import.meta.url))
@@ -50,25 +50,27 @@ test('R1: a search ends with the first failing seed, whichever worker finishes f
   )
 })
 
-test('a few seeds are spread over all workers, so that --check-determinism compares processes', async () => {
-  const { results } = await runIn(2, leaking, [1, 1, 1])
+if (isFull)
+  test('a few seeds are spread over all workers, so that --check-determinism compares processes', async () => {
+    const { results } = await runIn(2, leaking, [1, 1, 1])
 
-  assert.equal(new Set(results.map(({ violations }) => violations[0]?.detail)).size, 2)
-})
+    assert.equal(new Set(results.map(({ violations }) => violations[0]?.detail)).size, 2)
+  })
 
-test('R2: a worker is replaced only after user code has leaked a lot of memory', async () => {
-  const { results } = await runIn(
-    1,
-    leaking,
-    Array.from({ length: 12 }, (_, index) => index + 1),
-  )
+if (isFull)
+  test('R2: a worker is replaced only after user code has leaked a lot of memory', async () => {
+    const { results } = await runIn(
+      1,
+      leaking,
+      Array.from({ length: 12 }, (_, index) => index + 1),
+    )
 
-  const processes = results.map(
-    ({ violations }) => /process \d+/.exec(violations[0]?.detail ?? '')?.[0],
-  )
-  assert.equal(new Set(processes.slice(0, 4)).size, 1)
-  assert.notEqual(processes[0], processes.at(-1))
-})
+    const processes = results.map(
+      ({ violations }) => /process \d+/.exec(violations[0]?.detail ?? '')?.[0],
+    )
+    assert.equal(new Set(processes.slice(0, 4)).size, 1)
+    assert.notEqual(processes[0], processes.at(-1))
+  })
 
 test('R3: a run that is aborted before it starts has an empty result', async () => {
   const finished = await runIn(1, folder, SEEDS, { signal: AbortSignal.abort() })

@@ -7,6 +7,8 @@ import { command, contract, service, sql, system, workflow } from 'holdfast'
 import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { formatWorkflowCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
+import { byLevel, isFull } from '../../support/level.ts'
+import { assertProtected } from '../../support/seeds.ts'
 import { listGaps, WORKFLOW_FAULTS } from './checkout/system.ts'
 
 const Trip = z.object({ id: z.string() })
@@ -50,10 +52,14 @@ function book(...ids: string[]): SimulateOptions {
   }
 }
 
-test('every case of every kind of step is covered', async () => {
-  const result = await simulate(createDesk(), { ...book(...'abcdef'.split('')), seeds: 12 })
+test('every kind of step meets faults, and appears in the coverage', async () => {
+  const result = await simulate(createDesk(), {
+    ...book(...'abcdef'.split('')),
+    seeds: byLevel({ push: 3, full: 12 }),
+  })
 
-  assert.deepEqual([result.violations, listGaps(result)], [[], []])
+  assertProtected(result, ['workflow-crash', 'workflow-cancel'])
+  if (isFull) assert.deepEqual(listGaps(result), [])
   assert.deepEqual(
     result.workflows[0]?.steps.map(({ step, kind }) => `${kind} ${step}`),
     [

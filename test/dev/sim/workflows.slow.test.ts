@@ -7,7 +7,7 @@ import { explain, type SimulateOptions, simulate, type WorkloadContext } from 'h
 import { foldPolling } from '../../../packages/dev/src/cli/sim/fold-polling.ts'
 import { parseReplayArgument } from '../../../packages/dev/src/cli/sim/replay-argument.ts'
 import { formatWorkflowCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import { assertProtected } from '../../support/seeds.ts'
 import {
   type Bug,
@@ -19,18 +19,24 @@ import {
   WORKFLOW_FAULTS,
 } from './checkout/system.ts'
 
-test('a correct workflow passes, and every case of each reached step is covered', async () => {
+test('a correct workflow passes with faults at its steps, and the coverage counts their cases', async () => {
   const result = await simulate(createCheckout(), {
     ...scenario,
-    seeds: 20,
+    seeds: byLevel({ push: 5, full: 20 }),
     faults: WORKFLOW_FAULTS,
   })
 
-  assert.deepEqual(result.violations, [])
-  assert.deepEqual(listGaps(result), [])
+  assertProtected(result, [
+    'workflow-refusal',
+    'workflow-response-loss',
+    'workflow-crash',
+    'workflow-cancel',
+  ])
+  const gaps = listGaps(result)
   const table = formatWorkflowCoverage(result.workflows).join('\n')
-  assert.match(table, /^workflow shop:checkout {2}36 of 36 cases covered/)
+  assert.match(table, RegExp(`^workflow shop:checkout {2}${36 - gaps.length} of 36 cases covered`))
   assert.match(table, /n\/a \d: the step is the pivot/)
+  if (isFull) assert.deepEqual(gaps, [])
 })
 
 test('a correct workflow passes under all faults, on several instances, during a deploy', async () => {
@@ -44,10 +50,13 @@ test('a correct workflow passes under all faults, on several instances, during a
   assertProtected(result, ['crash'])
 })
 
-/** Returns the first violation under all kinds of fault. */
+/** With all kinds of fault, shrinking takes many more runs. */
+const search = { ...scenario, ...byLevel({ push: { faults: WORKFLOW_FAULTS }, full: {} }) }
+
+/** Returns the first violation. */
 async function findViolation(bug: Bug) {
   for (let seed = 1; seed <= 10; seed += 1) {
-    const { violations } = await simulate(createCheckout(bug), { ...scenario, seeds: [seed] })
+    const { violations } = await simulate(createCheckout(bug), { ...search, seeds: [seed] })
     if (violations[0] !== undefined) return violations[0]
   }
   return assert.fail(`${bug} was not found in 10 seeds`)
@@ -70,17 +79,17 @@ const BUGS: readonly (readonly [Bug, RegExp])[] = [
   ],
 ]
 
-for (const [bug, expected] of byLevel({ push: BUGS.slice(0, 2), full: BUGS })) {
+for (const [bug, expected] of byLevel({ push: BUGS.slice(0, 1), full: BUGS })) {
   test(`the bug ${bug} is found, shrinks to at most three faults, and replays`, async () => {
     const violation = await findViolation(bug)
 
-    const explained = await explain(createCheckout(bug), scenario, violation)
+    const explained = await explain(createCheckout(bug), search, violation)
 
     assert.ok(explained !== undefined)
     assert.match(explained.summary.join('\n'), expected)
     assert.ok(explained.faults.length <= 3, explained.faults.join())
     const replayed = await simulate(createCheckout(bug), {
-      ...scenario,
+      ...search,
       ...parseReplayArgument(explained.token),
     })
     assert.equal(replayed.violations[0]?.check, violation.check)

@@ -7,6 +7,7 @@ import { suite, test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel, isFull } from '../../../support/level.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 const plain = system('plain', { services: [] })
@@ -74,6 +75,8 @@ await simulate(system('plain', { services: [] }), { ...scenario, seeds: 1 }).cat
 }
 
 const ONE_SEED = ['sim', 'app.sim.js', '--seeds', '1']
+const WITH_WORKERS = ['sim', 'app.sim.js', '--seeds', '20', '--workers', '2']
+const REPLAY = ['replay', '1', 'app.sim.js']
 
 /** Real work that never finishes, like a call into a broken cryptographic device. */
 const STUCK_CALL = `await crypto.subtle.digest('stuck')`
@@ -81,13 +84,10 @@ const STUCK_SET_UP = `crypto.subtle.digest = () => new Promise(() => {})`
 const STUCK =
   /HF_SIM_STALLED.*idle for 10 s .* digest, called by app#1 at \S+app\.js:3 \(seed \d+\)/
 
-// Each test waits for the watchdog without using the CPU, so they run together.
+// Each test waits for the watchdog without using the CPU, so they run together. A push checks one stalled wait, one
+// blocked thread and one false alarm, because each test starts a simulator.
 suite('a run that stops advancing', { concurrency: true }, () => {
-  for (const args of [
-    ONE_SEED,
-    ['sim', 'app.sim.js', '--seeds', '20', '--workers', '2'],
-    ['replay', '1', 'app.sim.js'],
-  ]) {
+  for (const args of byLevel({ push: [ONE_SEED], full: [ONE_SEED, WITH_WORKERS, REPLAY] })) {
     test(`is reported by holdfast ${args.join(' ')}`, async (t) => {
       const { code, output } = await (await server(t, STUCK_CALL, STUCK_SET_UP)).holdfast(...args)
 
@@ -97,34 +97,37 @@ suite('a run that stops advancing', { concurrency: true }, () => {
     })
   }
 
-  test('is reported while shrinking', async (t) => {
-    const setUp = `let calls = 0
+  if (isFull)
+    test('is reported while shrinking', async (t) => {
+      const setUp = `let calls = 0
 crypto.subtle.digest = () => (++calls === 1 ? Promise.resolve() : new Promise(() => {}))`
-    const files = await server(t, `${STUCK_CALL}; void Promise.reject(new Error('bug'))`, setUp)
+      const files = await server(t, `${STUCK_CALL}; void Promise.reject(new Error('bug'))`, setUp)
 
-    const { code, output } = await files.sim('app.sim.js', '--seeds', '1')
+      const { code, output } = await files.sim('app.sim.js', '--seeds', '1')
 
-    assert.match(output, /has no uncaught errors/)
-    assert.match(output, STUCK)
-    assert.equal(code, 1)
-  })
+      assert.match(output, /has no uncaught errors/)
+      assert.match(output, STUCK)
+      assert.equal(code, 1)
+    })
 
-  test('makes simulate() reject', async (t) => {
-    const { code, output } = await (await server(t, STUCK_CALL, STUCK_SET_UP)).node('run.js')
+  if (isFull)
+    test('makes simulate() reject', async (t) => {
+      const { code, output } = await (await server(t, STUCK_CALL, STUCK_SET_UP)).node('run.js')
 
-    assert.match(output, STUCK)
-    assert.equal(code, 7)
-  })
+      assert.match(output, STUCK)
+      assert.equal(code, 7)
+    })
 
-  test('is reported if the scenario never finishes loading', async (t) => {
-    const files = await server(t, '', `await fs.promises.readFile('pipe')`)
-    makePipe(files)
+  if (isFull)
+    test('is reported if the scenario never finishes loading', async (t) => {
+      const files = await server(t, '', `await fs.promises.readFile('pipe')`)
+      makePipe(files)
 
-    const { code, output } = await files.holdfast(...ONE_SEED)
+      const { code, output } = await files.holdfast(...ONE_SEED)
 
-    assert.match(output, /HF_SIM_STALLED.*waiting for the top-level code of app\.sim\.js/)
-    assert.notEqual(code, 0)
-  })
+      assert.match(output, /HF_SIM_STALLED.*waiting for the top-level code of app\.sim\.js/)
+      assert.notEqual(code, 0)
+    })
 
   test('ends the process with the source line if the thread is blocked', async (t) => {
     const files = await server(t, 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)')
@@ -135,15 +138,16 @@ crypto.subtle.digest = () => (++calls === 1 ? Promise.resolve() : new Promise(()
     assert.equal(code, 1)
   })
 
-  test('ends the process if the thread is blocked in a system call', async (t) => {
-    const files = await server(t, `fs.copyFileSync('pipe', 'copy')`)
-    makePipe(files)
+  if (isFull)
+    test('ends the process if the thread is blocked in a system call', async (t) => {
+      const files = await server(t, `fs.copyFileSync('pipe', 'copy')`)
+      makePipe(files)
 
-    const { code, output } = await files.holdfast(...ONE_SEED)
+      const { code, output } = await files.holdfast(...ONE_SEED)
 
-    assert.match(output, /HF_SIM_STALLED.*blocked in a synchronous call .* seed 1/)
-    assert.equal(code, 'SIGKILL')
-  })
+      assert.match(output, /HF_SIM_STALLED.*blocked in a synchronous call .* seed 1/)
+      assert.equal(code, 'SIGKILL')
+    })
 
   test('is not reported if the process was only suspended, or if the scenario leaves a timer running', async (t) => {
     const setUp = `import { spawn } from 'node:child_process'

@@ -7,6 +7,7 @@ import { describe, test } from 'node:test'
 import { system } from 'holdfast'
 import { explain, type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import type { SimulationResult } from 'holdfast-dev/sim'
+import { isFull } from '../../../support/level.ts'
 import { findProtectedRun } from '../../../support/seeds.ts'
 import { project } from '../../../support/sim-project.ts'
 import { addresses, withProvider } from './failing-handler-passes-sim/external.ts'
@@ -284,31 +285,33 @@ describe('every operation of the workload must produce a result', () => {
     assert.deepEqual(checksOf(await run(idle, { allow: { emptyWorkload: true } })), [])
   })
 
-  test('holdfast sim adds up the outcomes of its workers, and exits with 1', async (t) => {
-    const files = await project(t, {})
-    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '20', '--workers', '2', '--json']
+  if (isFull)
+    test('holdfast sim adds up the outcomes of its workers, and exits with 1', async (t) => {
+      const files = await project(t, {})
+      const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '20', '--workers', '2', '--json']
 
-    const { code, output } = await files.holdfast(...args)
+      const { code, output } = await files.holdfast(...args)
 
-    const result = JSON.parse(output) as SimulationResult
-    assert.equal(code, 1)
-    assert.deepEqual(result.outcomes, {
-      'shop GET /item/:id': { 404: 20 },
-      'shop GET /items/:id': { 200: 20 },
+      const result = JSON.parse(output) as SimulationResult
+      assert.equal(code, 1)
+      assert.deepEqual(result.outcomes, {
+        'shop GET /item/:id': { 404: 20 },
+        'shop GET /items/:id': { 200: 20 },
+      })
+      assert.deepEqual(checksOf(result), ['no-result: shop GET /item/:id produces a result'])
     })
-    assert.deepEqual(checksOf(result), ['no-result: shop GET /item/:id produces a result'])
-  })
 
-  test('--coverage prints the outcomes', async (t) => {
-    const files = await project(t, {})
-    const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '1']
+  if (isFull)
+    test('--coverage prints the outcomes', async (t) => {
+      const files = await project(t, {})
+      const args = ['sim', resolve(FOLDER, 'program'), '--seeds', '1']
 
-    const { code, output } = await files.holdfast(...args, '--coverage')
+      const { code, output } = await files.holdfast(...args, '--coverage')
 
-    assert.equal(code, 1)
-    assert.match(output, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)
-    assert.match(output, /^✗ shop GET \/item\/:id produces a result .*only 404 1×/m)
-  })
+      assert.equal(code, 1)
+      assert.match(output, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)
+      assert.match(output, /^✗ shop GET \/item\/:id produces a result .*only 404 1×/m)
+    })
 })
 
 describe('network access inside a transaction is a violation', () => {

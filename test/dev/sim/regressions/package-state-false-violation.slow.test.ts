@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { isFull } from '../../../support/level.ts'
 import { counting } from '../counter/system.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
@@ -45,14 +46,15 @@ test('a failure that depends on an earlier seed is reported as leaking state, no
   assert.equal(code, 3)
 })
 
-test('with several workers and --json, the leak is an error and there are no violations', async (t) => {
-  const files = await counted(t, 'count === 1')
+if (isFull)
+  test('with several workers and --json, the leak is an error and there are no violations', async (t) => {
+    const files = await counted(t, 'count === 1')
 
-  const { output } = await files.holdfast(...SIM, '--seeds', '20', '--workers', '2', '--json')
+    const { output } = await files.holdfast(...SIM, '--seeds', '20', '--workers', '2', '--json')
 
-  const { violations, failureReport, error } = JSON.parse(output.split('\n', 1)[0] ?? '')
-  assert.deepEqual([violations, failureReport, error.code], [[], undefined, 'HF_SIM_STATE_LEAK'])
-})
+    const { violations, failureReport, error } = JSON.parse(output.split('\n', 1)[0] ?? '')
+    assert.deepEqual([violations, failureReport, error.code], [[], undefined, 'HF_SIM_STATE_LEAK'])
+  })
 
 test('isolating the package fixes it', async (t) => {
   const files = await counted(t, 'count === 1', "isolatedPackages: ['registry']")
@@ -62,17 +64,18 @@ test('isolating the package fixes it', async (t) => {
   assert.equal(code, 0, output)
 })
 
-test('a real failure that leaked state hides from the shrinker has a replay command that fails', async (t) => {
-  const files = await counted(t, 'count !== 1')
+if (isFull)
+  test('a real failure that leaked state hides from the shrinker has a replay command that fails', async (t) => {
+    const files = await counted(t, 'count !== 1')
 
-  const { code, output } = await files.holdfast(...SIM)
-  const [, replay = ''] = /holdfast (replay .*)/.exec(output) ?? []
-  const replayed = await files.holdfast(...replay.split(' '))
+    const { code, output } = await files.holdfast(...SIM)
+    const [, replay = ''] = /holdfast (replay .*)/.exec(output) ?? []
+    const replayed = await files.holdfast(...replay.split(' '))
 
-  assert.match(output, /FAIL.*the count is right/)
-  assert.match(replayed.output, /violation found/)
-  assert.deepEqual([code, replayed.code], [1, 1])
-})
+    assert.match(output, /FAIL.*the count is right/)
+    assert.match(replayed.output, /violation found/)
+    assert.deepEqual([code, replayed.code], [1, 1])
+  })
 
 test('simulate() rejects `isolatedPackages` where it would have no effect', async () => {
   await assert.rejects(

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test, type TestContext } from 'node:test'
-import { byLevel } from '../../../support/level.ts'
+import { isFull } from '../../../support/level.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 /** A scenario that fails once `failures` of its requests have been refused. */
@@ -26,23 +26,35 @@ export const scenario = {
 
 const SIM = ['app.sim.js', '--seeds', '6']
 
-test('a search that ran out of budget says so in the text, the JSON and the HTML', async (t) => {
+const RAN_OUT = /ran out of budget, so fewer faults may be enough/
+const NEEDED = /faults needed|The failure needs/
+
+test('a search that ran out of budget says so in the text and the HTML', async (t) => {
   const files = await failingAfter(t, 20, 600)
 
-  const [text, json] = await Promise.all([files.sim(...SIM), files.sim(...SIM, '--json')])
-  const { failureReport } = JSON.parse(json.output)
-  const html = await readFile(files.url(failureReport.file), 'utf8')
+  const { output } = await files.sim(...SIM)
+  const [page = ''] = /\S+\.html/.exec(output) ?? []
 
-  assert.equal(failureReport.isMinimal, false)
-  assert.match(text.output, /FAIL.*reproduces with \d+ of \d+ faults, not fully shrunk/)
-  for (const report of [text.output, json.output, html]) {
-    assert.match(report, /ran out of budget, so fewer faults may be enough/)
-    assert.doesNotMatch(report, /faults needed|The failure needs/)
+  assert.match(output, /FAIL.*reproduces with \d+ of \d+ faults, not fully shrunk/)
+  for (const report of [output, await readFile(files.url(page), 'utf8')]) {
+    assert.match(report, RAN_OUT)
+    assert.doesNotMatch(report, NEEDED)
   }
 })
 
-test('a search that finished says how many faults are needed', async (t) => {
-  const { output } = await (await failingAfter(t, 2, byLevel({ push: 150, full: 600 }))).sim(...SIM)
+if (isFull)
+  test('a search that ran out of budget says so in the JSON', async (t) => {
+    const { output } = await (await failingAfter(t, 20, 600)).sim(...SIM, '--json')
 
-  assert.match(output, /FAIL.* 2 of \d+ faults needed/)
-})
+    assert.equal(JSON.parse(output).failureReport.isMinimal, false)
+    assert.match(output, RAN_OUT)
+    assert.doesNotMatch(output, NEEDED)
+  })
+
+// On a push, `explain.slow.test.ts` checks the summary of a search that finished.
+if (isFull)
+  test('a search that finished says how many faults are needed', async (t) => {
+    const { output } = await (await failingAfter(t, 2, 600)).sim(...SIM)
+
+    assert.match(output, /FAIL.* 2 of \d+ faults needed/)
+  })

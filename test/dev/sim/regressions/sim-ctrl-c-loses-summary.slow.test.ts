@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import { isFull } from '../../../support/level.ts'
 import { type Exit, project } from '../../../support/sim-project.ts'
 
 /** Runs a scenario that sends SIGINT to the command during its third run. */
@@ -32,12 +33,13 @@ test('during a search in one process, the finished seeds and their violation are
   assert.equal(code, 1)
 })
 
-test('without a violation, the exit code says that the search was interrupted', async (t) => {
-  const { code, output } = await interrupt(t, true)
+if (isFull)
+  test('without a violation, the exit code says that the search was interrupted', async (t) => {
+    const { code, output } = await interrupt(t, true)
 
-  assert.match(output, /^[2-4] seeds, /)
-  assert.equal(code, 130)
-})
+    assert.match(output, /^[2-4] seeds, /)
+    assert.equal(code, 130)
+  })
 
 test('during the shrinking, the whole run is reported', async (t) => {
   const { code, output } = await interrupt(t, false)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../../../support/level.ts'
 import { selectSimulatorPrograms } from '../../../support/postgres-server.ts'
 import { noRows, noServices, statementScenario } from '../../../support/sim-statements.ts'
 import { simulateSchedule } from '../../isolation/simulate-schedule.ts'
@@ -55,11 +56,13 @@ const TIMEOUTS: Readonly<Record<string, readonly [steps: readonly string[], resu
   ],
 }
 
+const VARIANTS = byLevel({ push: 1, full: Infinity })
+
 for (const database of ['pglite', 'postgres'] as const) {
-  for (const [name, [schema, begin]] of Object.entries({
-    ...LEVELS,
-    nothing: ['', ['begin']] as const,
-  })) {
+  for (const [name, [schema, begin]] of [
+    ...Object.entries(LEVELS).slice(0, VARIANTS),
+    ['nothing', ['', ['begin']]] as const,
+  ]) {
     test(`${database}: an update is lost only at READ COMMITTED, with the level set by ${name}`, async (t) => {
       const scenario = await statementScenario(t, `${TABLES}; ${schema}`, 8, () => [
         ...begin,
@@ -80,7 +83,7 @@ for (const database of ['pglite', 'postgres'] as const) {
     })
   }
 
-  for (const [name, [settings, result]] of Object.entries(TIMEOUTS)) {
+  for (const [name, [settings, result]] of Object.entries(TIMEOUTS).slice(0, VARIANTS)) {
     test(`${database}: ${name} ends a wait for a lock`, async () => {
       const waiter = [...settings, 'update counter set n = 2', 'select 1'].map((sql) => ({
         session: 'b',

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { explain, simulate } from 'holdfast-dev/sim'
+import { byLevel } from '../../../support/level.ts'
 import { selectSimulatorPrograms } from '../../../support/postgres-server.ts'
 import { noRows, noServices, statementScenario } from '../../../support/sim-statements.ts'
 
@@ -55,7 +56,9 @@ const RACES = {
   },
 }
 
-for (const [name, { statements, damage }] of Object.entries(RACES)) {
+const SAMPLE = Object.entries(RACES).slice(0, byLevel({ push: 1, full: Infinity }))
+
+for (const [name, { statements, damage }] of SAMPLE) {
   test(`the race in ${name} is found on PostgreSQL and explained, and PGlite recommends that engine`, async (t) => {
     const scenario = await statementScenario(t, SCHEMA, 4, () => [
       'begin',

@@ -17,6 +17,7 @@ import {
   type SqlExecutor,
   subscribe,
   system,
+  type System,
 } from 'holdfast'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import type { Scenario, WorkloadContext } from 'holdfast-dev/sim'
@@ -135,10 +136,10 @@ const bankService = service(bank, database, {
   ],
 })
 
-const auditService = service(
-  audit,
-  sql({ migrations: new URL('./audit-migrations/', import.meta.url) }),
-  {
+/** `maxAttempts` is the number of attempts after which the audit service gives up an event. */
+export function createShardedBank(maxAttempts: number): System {
+  const migrations = new URL('./audit-migrations/', import.meta.url)
+  const auditService = service(audit, sql({ migrations }), {
     handlers: {
       review: ({ input, emit }) => emit.approved(input, { delay: '500ms' }),
       withdraw: () => {},
@@ -150,13 +151,14 @@ const auditService = service(
           if (what === `deposit ${POISON}`) throw new Error('poisoned')
           await tx.query('insert into seen (account, version) values ($1, $2)', [account, version])
         },
-        { retry: { maxAttempts: 12, maxDelay: '30s' } },
+        { retry: { maxAttempts, maxDelay: '30s' } },
       ),
     ],
-  },
-)
+  })
+  return system('sharded', { services: [bankService, auditService] })
+}
 
-export const shardedBank = system('sharded', { services: [bankService, auditService] })
+export const shardedBank = createShardedBank(12)
 
 /** The entries that the acknowledged requests must have caused, and the IDs of their workflows. */
 let expected = { entries: [] as string[], holds: [] as string[] }

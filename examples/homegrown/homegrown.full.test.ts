@@ -10,7 +10,6 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { SimulationResult } from 'holdfast-dev/sim'
 import { spawnCli } from '../../test/support/command-line.ts'
-import { byLevel } from '../../test/support/level.ts'
 import { assertProtected } from '../../test/support/seeds.ts'
 
 interface Report extends Pick<SimulationResult, 'violations' | 'faultsFired'> {
@@ -18,7 +17,7 @@ interface Report extends Pick<SimulationResult, 'violations' | 'faultsFired'> {
 }
 
 const REUSE_WORKER = new URL('../../test/support/reuse-sim-worker.ts', import.meta.url).href
-const SEEDS = byLevel({ push: 6, full: 20 })
+const SEEDS = 20
 
 /**
  * Runs the CLI in a child process, because Express must not be loaded before the simulator starts.
