@@ -36,9 +36,16 @@ const CASES: readonly Case[] = [
   {
     bug: 'kept-seats',
     flow: (app) => app.client(theater).sponsor(SEAT),
-    wanted: /'charge' of sponsoring/,
+    wanted: /'charge' of sponsoring is refused/,
     detail: /theater\.shows\.seats is still off by -1/,
     allowed: ['compensations', 'sponsoring'],
+  },
+  {
+    bug: 'expired-hold',
+    flow: (app) => app.client(theater).reserve({ id: 'h1', show: 'faust' }),
+    wanted: /gets a 503 for 120 s/,
+    detail: /the rows of theater\.shows differ/,
+    allowed: ['effects', 'theater.reserve'],
   },
 ]
 

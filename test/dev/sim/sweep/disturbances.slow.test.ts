@@ -6,15 +6,9 @@ import { byLevel } from '../../../support/level.ts'
 import { createShop, FLOWS } from './shop.ts'
 import { sweepSome } from './sweep-some.ts'
 
-const BUGS: readonly [
-  bug: string,
-  flow: keyof typeof FLOWS,
-  disturbance: RegExp,
-  detail: RegExp,
-][] = [
-  ['no-key', 'buy', /crashes after the call bank/, /the effects at bank.example differ/],
-  ['no-key', 'buy', /response to the call bank.* is lost/, /the effects at bank.example differ/],
-  ['ignores-status', 'buy', /the call bank.* gets a 503/, /the effects at bank.example differ/],
+type Bug = readonly [bug: string, flow: keyof typeof FLOWS, disturbance: RegExp, detail: RegExp]
+
+const BUGS: readonly Bug[] = [
   ['no-guard', 'buy', /confirm .* is sent twice/, /the rows of shop.orders differ/],
   [
     'no-pivot',
@@ -22,20 +16,33 @@ const BUGS: readonly [
     /'(finish|charge)' of checkout fails for good/,
     /nothing has undone the call bank/,
   ],
+  ['keeps-stock', 'buy', /No request follows POST \/orders/, /shop.items.stock is still off by -1/],
+  ['memory', 'buy', /sign-in .* restarts/, /the flow has thrown .* It expected 201, and got 4/],
+  [
+    'shared-key',
+    'review',
+    /Nothing is disturbed/,
+    /two different calls have the idempotency key 'tea'/,
+  ],
+]
+
+/** A finding takes a dozen runs, and other tests of the sweep find a bug with each of these kinds of disturbance. */
+const FURTHER_BUGS: readonly Bug[] = [
+  ['no-key', 'buy', /crashes after the call bank/, /the effects at bank.example differ/],
+  ['no-key', 'buy', /response to the call bank.* is lost/, /the effects at bank.example differ/],
+  ['ignores-status', 'buy', /the call bank.* gets a 503/, /the effects at bank.example differ/],
   [
     'no-pivot',
     'buy',
     /cancellation arrives at the step '(charge|confirmation)'/,
     /nothing has undone the call bank/,
   ],
-  ['keeps-stock', 'buy', /No request follows POST \/orders/, /shop.items.stock is still off by -1/],
   [
     'trusts-timeout',
     'buy',
     /while the timer .* before `update orders.*'close'/,
     /every serial order/,
   ],
-  ['memory', 'buy', /sign-in .* restarts/, /the flow has thrown .* It expected 201, and got 4/],
   [
     'oversells',
     'sellOut',
@@ -51,15 +58,12 @@ const BUGS: readonly [
   ['dual-write', 'review', /1\), the response to the commit of `insert/, /shop.items/],
   ['dual-write', 'review', /During .*1\), the database disconnects/, /shop.items/],
   ['lost-update', 'review', /2\) arrives while the work .* before `update items/, /shop.items/],
-  [
-    'shared-key',
-    'review',
-    /Nothing is disturbed/,
-    /two different calls have the idempotency key 'tea'/,
-  ],
 ]
 
-for (const [bug, flow, disturbance, detail] of BUGS) {
+for (const [bug, flow, disturbance, detail] of byLevel({
+  push: BUGS,
+  full: [...BUGS, ...FURTHER_BUGS],
+})) {
   test(`the bug ${bug} is found by ${disturbance}`, async () => {
     const result = await sweepSome(
       { scenario: createShop({ [flow]: FLOWS[flow] }, bug) },
@@ -74,11 +78,23 @@ for (const [bug, flow, disturbance, detail] of BUGS) {
 }
 
 test('the correct application passes, with its random codes, uploads under new names and a best-effort call', async () => {
-  const finders = new RegExp(BUGS.map(([, , { source }]) => source).join('|'))
-  const result = await sweepSome(
-    { scenario: createShop(FLOWS) },
-    byLevel({ push: finders, full: /./ }),
-  )
+  const oneOfEachKind = [
+    /confirm .* is sent twice/,
+    /crashes after the call bank/,
+    /1\), the process crashes after the call files/,
+    /'charge' of checkout fails for good/,
+    /sign-in .* restarts/,
+    /2\) arrives while the work .* before `update items/,
+    /while the timer .* before `update orders.*'close'/,
+  ]
+  const { flows, wanted } = byLevel({
+    push: {
+      flows: { buy: FLOWS.buy, review: FLOWS.review },
+      wanted: new RegExp(oneOfEachKind.map(({ source }) => source).join('|')),
+    },
+    full: { flows: FLOWS, wanted: /./ },
+  })
+  const result = await sweepSome({ scenario: createShop(flows) }, wanted)
   assert.deepEqual([result.findings, result.unchecked], [[], []], formatSweep(result, String))
   for (const [kind, { run }] of Object.entries(result.disturbances)) assert.ok(run > 0, kind)
 })

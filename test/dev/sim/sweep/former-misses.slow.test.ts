@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
 import type { Flow, SweepResult } from 'holdfast-dev/sim'
+import { isFull } from '../../../support/level.ts'
 import { sweepSome } from './sweep-some.ts'
 
 const createVendor = () => ({ fetch: () => Response.json({ id: 'cs_1' }) })
@@ -35,20 +36,8 @@ const book =
 
 const BEFORE_INSERT = /2\) arrives while POST .* before `insert/
 
-test('the rows and the vendor must agree on one serial order', async () => {
-  assert.match(detailOf(await run(reprice, /2\) arrives .* the call/)), /every serial order/)
-})
-
-test("a request races with the work that has disclosed its ID, even if it is not the flow's next", async () => {
-  assert.match(detailOf(await run(book(), /paid .* work of .* before `update stays/)), /inn.stays/)
-})
-
 test('a row that names a failed run is reported, but an unused checkout session is not', async () => {
   assert.match(detailOf(await run(book(), /'greet' of book fails/)), /its write to inn.rooms/)
-})
-
-test('PGlite overlaps the transactions of idempotent routes', async () => {
-  assert.match(detailOf(await run(book(), BEFORE_INSERT)), /inn.stays/)
 })
 
 test('a race that PGlite cannot produce is not counted as checked', async () => {
@@ -76,3 +65,21 @@ test('the work of an earlier request must not overwrite the status of a later on
   }, /arrives while the work/)
   assert.match(detailOf(result), /inn.rooms differ/)
 })
+
+// A race takes many runs to judge, so a push has only the one above.
+if (isFull) {
+  test('the rows and the vendor must agree on one serial order', async () => {
+    assert.match(detailOf(await run(reprice, /2\) arrives .* the call/)), /every serial order/)
+  })
+
+  test("a request races with the work that has disclosed its ID, even if it is not the flow's next", async () => {
+    assert.match(
+      detailOf(await run(book(), /paid .* work of .* before `update stays/)),
+      /inn.stays/,
+    )
+  })
+
+  test('PGlite overlaps the transactions of idempotent routes', async () => {
+    assert.match(detailOf(await run(book(), BEFORE_INSERT)), /inn.stays/)
+  })
+}

@@ -24,7 +24,10 @@ function copyExample(t: TestContext, from: string, to: string): string {
 }
 
 test('the example has no finding, and its setup has at most 25 lines', async () => {
-  const wanted = byLevel({ push: /the step 'pay'|the timer .* 'close-approval'/, full: /./ })
+  const wanted = byLevel({
+    push: /crashes after .* the step 'pay'|the timer .* 'close-approval'/,
+    full: /./,
+  })
   const { findings, unchecked, unjudged, disturbances } = await sweepSome({ scenario }, wanted)
 
   assert.deepEqual([findings, unchecked, unjudged], [[], [], {}])

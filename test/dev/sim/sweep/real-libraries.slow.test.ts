@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Scenario } from 'holdfast-dev/sim'
+import { isFull } from '../../../support/level.ts'
 import { sweepSome } from './sweep-some.ts'
 
 const createScenario = (hasBug: boolean): Scenario => ({
@@ -24,14 +25,19 @@ const createScenario = (hasBug: boolean): Scenario => ({
   },
 })
 
-test("a signed-in user's charge survives each fault, but only with a key of the job", async () => {
+test("a signed-in user's charge survives each fault with the key of its job", async () => {
   const correct = await sweepSome({ scenario: createScenario(false) }, /the call api.stripe.com/)
   assert.deepEqual([correct.findings, correct.unchecked, correct.unjudged], [[], [], {}])
   assert.equal(correct.disturbances.fault.run, 3)
-
-  const [finding] = (await sweepSome({ scenario: createScenario(true) }, /crashes after the call/))
-    .findings
-  assert.match(finding?.detail ?? '', /the effects at api.stripe.com differ/)
-  // The SDK sends from a callback, so this is the line of `run`. The compiled code has it elsewhere.
-  assert.equal(finding?.line, 'billing/worker.ts:10')
 })
+
+// A finding takes a dozen runs, and each loads these libraries again.
+if (isFull)
+  test('a charge without a key is repeated after a crash', async () => {
+    const [finding] = (
+      await sweepSome({ scenario: createScenario(true) }, /crashes after the call/)
+    ).findings
+    assert.match(finding?.detail ?? '', /the effects at api.stripe.com differ/)
+    // The SDK sends from a callback, so this is the line of `run`. The compiled code has it elsewhere.
+    assert.equal(finding?.line, 'billing/worker.ts:10')
+  })

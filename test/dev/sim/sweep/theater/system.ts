@@ -1,11 +1,12 @@
 /**
- * A theater with a workflow and a payment provider, in which one bug can be turned on.
+ * A theater with workflows and a payment provider, in which one bug can be turned on.
  */
 import {
   command,
   contract,
   edge,
   external,
+  job,
   workflow,
   service,
   sql,
@@ -15,10 +16,11 @@ import {
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'
 
-export type Bug = 'unlocked-seats' | 'repeated-charge' | 'kept-seats'
+export type Bug = 'unlocked-seats' | 'repeated-charge' | 'kept-seats' | 'expired-hold'
 
 const Charge = z.object({ cents: z.int() })
 const Seats = z.object({ show: z.string(), seats: z.int().min(1).max(4) })
+const Hold = z.object({ id: z.string(), show: z.string() })
 
 const bank = contract('bank', {
   charge: command({
@@ -43,11 +45,22 @@ export const theater = contract('theater', {
     idempotencyKey: ({ donationId }) => donationId,
   }),
   sponsor: command({ input: Seats, idempotencyKey: 'from-caller' }),
+  reserve: command({ input: Hold, idempotencyKey: ({ id }) => id }),
 })
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 const toBank = edge(bank, { only: 'all', deadline: '2s' })
 const ADD_SEATS = 'update shows set seats = seats + $2 where name = $1'
+
+const expire = job(theater, database, {
+  name: 'expire',
+  input: Hold,
+  run: ({ input: { id, show }, complete }) =>
+    complete(async ({ tx }) => {
+      const { rowCount } = await tx.query('delete from holds where id = $1', [id])
+      if (rowCount === 1) await tx.query(ADD_SEATS, [show, 1])
+    }),
+})
 
 export function createTheater(bug?: Bug) {
   const sponsoring = workflow(theater, database, {
@@ -61,9 +74,23 @@ export function createTheater(bug?: Bug) {
       await w.call('charge', toBank.charge, { cents: seats * 100 }, { pivot: true })
     },
   })
+  const payment = workflow(theater, database, {
+    name: 'payment',
+    input: Hold,
+    id: ({ id }) => id,
+    async run(w, { id, show }) {
+      await w.call('charge', toBank.charge, { cents: 100 }, { pivot: true })
+      await w.transaction('confirm', async ({ tx }) => {
+        const { rowCount } = await tx.query('delete from holds where id = $1', [id])
+        // The hold has expired, so the seat must be taken again.
+        if (rowCount === 0 && bug !== 'expired-hold') await tx.query(ADD_SEATS, [show, -1])
+      })
+    },
+  })
   const own = service(theater, database, {
     uses: [toBank],
-    workflows: [sponsoring],
+    workflows: [sponsoring, payment],
+    jobs: [expire],
     handlers: {
       book: async ({ tx, input: { show, seats }, refuse }) => {
         const lock = bug === 'unlocked-seats' ? '' : 'for update'
@@ -94,6 +121,12 @@ export function createTheater(bug?: Bug) {
         },
         () => {},
       ),
+      reserve: async ({ tx, input, jobs, workflows }) => {
+        await tx.query('insert into holds values ($1)', [input.id])
+        await tx.query(ADD_SEATS, [input.show, -1])
+        await jobs.enqueue(expire, input, { delay: '1m' })
+        await workflows.start(payment, input)
+      },
       sponsor: async ({ input, workflows }) =>
         void (await workflows.start(sponsoring, { ...input, id: crypto.randomUUID() })),
     },

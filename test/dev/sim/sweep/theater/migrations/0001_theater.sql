@@ -9,3 +9,5 @@ create table bookings (
   pin integer not null default floor(random() * 10000),
   booked_at timestamptz not null default now()
 );
+
+create table holds (id text primary key);
