@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import {
   type RedisReply,
   RedisConnection,
@@ -72,6 +74,18 @@ export class RedisServer {
       return await connection.command(...args)
     } finally {
       connection.close()
+    }
+  }
+
+  /** Records the commands of all clients. The returned function stops that, and returns one line for each. */
+  async record(): Promise<() => Promise<readonly string[]>> {
+    const monitor = connect(this.#port, '127.0.0.1')
+    monitor.write('MONITOR\r\n')
+    await once(monitor, 'readable')
+    const output = text(monitor)
+    return async () => {
+      monitor.write('QUIT\r\n')
+      return (await output).replaceAll('\\"', '"').split('\r\n')
     }
   }
 

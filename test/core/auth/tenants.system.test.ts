@@ -2,9 +2,6 @@
  * Tests principals and tenants in workflows, schedules, leaders and brokers.
  */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { connect } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import {
   decodePrincipal,
@@ -148,10 +145,7 @@ test('schedules and leaders see no rows, and reach each tenant by calling with a
 test('over a broker, the principal reaches only the subscribers that declare one', async (t) => {
   const server = await RedisServer.start()
   t.after(() => server.stop())
-  const monitor = connect(Number(new URL(server.url).port), '127.0.0.1')
-  monitor.write('MONITOR\r\n')
-  await once(monitor, 'readable')
-  const commands = text(monitor)
+  const stopRecording = await server.record()
   await using shop = await startTenants({ settings: { HOLDFAST_REDIS_URL: server.url } })
 
   await start(shop, 'ada@acme')
@@ -159,8 +153,7 @@ test('over a broker, the principal reaches only the subscribers that declare one
 
   await shop.until('stock got o1 as ada@acme', 'mail got o1 as anonymous')
   await untilStatus(shop, 'acme', 'completed')
-  monitor.write('QUIT\r\n')
-  assertWithheld((await commands).replaceAll('\\"', '"').split('\r\n'))
+  assertWithheld(await stopRecording())
 })
 
 /** Checks that the broker never saw a principal for `mail`, which declares none. */

@@ -8,7 +8,7 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database } from '../../db/index.ts'
 
-/** @throws HF_MIGRATION_INCOMPATIBLE (effect none) */
+/** Checks that no stored event can still be canceled. @throws HF_MIGRATION_INCOMPATIBLE (effect none) */
 export async function verifyNoCancelableEvents(database: Database): Promise<void> {
   const { rows } = await database.query<{ event: string; table: string }>(
     'select event, tableoid::regclass::text as table from hf.cancelable_event limit 1',
