@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import workspace from '../../../package.json' with { type: 'json' }
+import build from '../../../tools/packages/build/package.json' with { type: 'json' }
+import libraries from '../../../tools/packages/libraries/package.json' with { type: 'json' }
 import { create } from './create.ts'
 import { createManifest, tarballOf, VENDORED, VERSION, VERSIONS } from './manifest.ts'
 import { renderProject } from './project-files.ts'
@@ -115,10 +117,10 @@ test('the Drizzle project has only generated migrations', () => {
 })
 
 test('a project uses the versions that Holdfast is tested with', () => {
-  const { 'drizzle-kit': _, '@opentelemetry/resources': resources, ...shared } = VERSIONS
+  const { 'drizzle-kit': _, ...shared } = VERSIONS
+  const tested = { ...workspace.devDependencies, ...build.dependencies, ...libraries.dependencies }
 
-  assert.partialDeepStrictEqual(workspace.devDependencies, shared)
-  assert.equal(resources, VERSIONS['@opentelemetry/sdk-trace'])
+  assert.partialDeepStrictEqual(tested, shared)
 })
 
 test('all packages and the changelog have the same version', () => {
