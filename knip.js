@@ -1,0 +1,66 @@
+// The configuration of Knip, which `npm run release -- check` runs to find unused files, exports and dependencies.
+import { globSync, readFileSync } from 'node:fs'
+
+/** The packages that `tools/install-packages.ts` links into the root. */
+const linked = globSync('tools/packages/*/package.json').flatMap((path) =>
+  Object.keys(JSON.parse(readFileSync(path, 'utf8')).dependencies),
+)
+
+// oxlint-disable-next-line import/no-default-export -- Knip loads the default export.
+export default {
+  workspaces: {
+    '.': {
+      entry: [
+        'bench/scale/*-worker.ts',
+        'examples/*/system.ts',
+        'examples/*/start.ts',
+        'examples/{conduit,webhooks}/main.ts',
+        'examples/*/*.sim.ts',
+        'examples/**/*.conform.ts',
+        'examples/homegrown/{orders,payments,provider}.ts',
+        'examples/homegrown/fixed/*.ts',
+        'tools/site/config.ts',
+        '{bench,examples,tools}/**/*.test.ts',
+        // Tests start many of these files by their paths.
+        'test/**/*.ts',
+        'bench/{main,page,citus/main}.ts',
+        'tools/*.ts',
+        'tools/{release/main,site/build,test/worker}.ts',
+      ],
+      project: ['test/**/*.ts', 'examples/**/*.ts'],
+      ignore: [
+        'examples/recipes/**',
+        'test/package/environments/apps/**',
+        'test/package/libraries/programs/**',
+      ],
+      ignoreDependencies: ['@electric-sql/pglite-pgvector', ...linked],
+    },
+    'packages/holdfast': {
+      entry: [
+        'src/adapters/node-version-check.ts',
+        'src/adapters/pglite/worker.ts',
+        'src/adapters/kafka/history.ts',
+        'src/adapters/kafka/topic-admin.ts',
+        'src/**/*.test.ts',
+      ],
+      project: ['src/**/*.ts'],
+    },
+    'packages/console': {
+      entry: ['src/main.tsx'],
+      project: ['src/**/*.{ts,tsx}'],
+      ignoreDependencies: ['@fontsource-variable/inter', '@fontsource-variable/jetbrains-mono'],
+    },
+    'packages/create-holdfast': {
+      entry: ['src/create.ts', 'src/**/*.test.ts'],
+      ignore: ['templates/**'],
+      project: ['src/**/*.ts'],
+    },
+    'packages/dev': {
+      entry: ['src/sim/**/*-thread.ts', 'src/**/*.test.ts'],
+      project: ['src/**/*.ts'],
+    },
+  },
+  exclude: ['types', 'optionalPeerDependencies'],
+  ignoreExportsUsedInFile: true,
+  ignoreBinaries: ['mvn', 'mkfifo', 'psql', 'unshare'],
+}
