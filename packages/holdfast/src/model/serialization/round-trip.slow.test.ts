@@ -170,6 +170,9 @@ for (const library of ['zod', 'valibot', 'arktype'] as const) {
       assert.deepEqual(Reflect.get(arrived, 'value'), expected)
     })
 
-    await fc.assert(property, { numRuns: 500, seed: 30 })
+    await fc.assert(property, {
+      numRuns: process.env['TEST_LEVEL'] === 'full' ? 500 : 150,
+      seed: 30,
+    })
   })
 }
