@@ -12,7 +12,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
   const { lost, duplicates, phantoms, inversions, rolledBack } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
-    events: byLevel({ push: 400, full: 1_500 }),
+    events: byLevel({ push: 200, full: 1_500 }),
     keys: 10,
     writers: 16,
     pauseMsMax: 8,

@@ -9,9 +9,9 @@
  */
 import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 
-type Tables = 'core' | 'jobs' | 'workflows' | 'streams' | 'projections' | 'leaders'
+type Tables = 'core' | 'jobs' | 'workflows' | 'projections' | 'leaders' | 'sharding'
 
-/** The core's tables, or also those of a feature. With `virtual`, they read the clock of `VirtualTime`. */
+/** The core's tables, or also those of a feature and of the features that it requires. With `virtual`, they read the clock of `VirtualTime`. */
 export type Template = Tables | `virtual ${Tables}`
 
 /** Without this, Holdfast would treat the copy of a template as a restored backup. */

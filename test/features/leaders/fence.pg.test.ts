@@ -50,7 +50,7 @@ const LIBRARIES: Readonly<Record<string, (url: string, lease: LeaderLease) => Pr
 
 for (const [library, run] of Object.entries(LIBRARIES)) {
   test(`${library}: the fence passes the holder and rejects an expired or replaced one`, async () => {
-    const url = await freshPostgresUrl()
+    const url = await freshPostgresUrl('leaders')
     const old = await grant(url, 'a')
     await run(url, old)
 
@@ -62,7 +62,7 @@ for (const [library, run] of Object.entries(LIBRARIES)) {
 }
 
 test('F2: a transaction cannot commit after a failed fence, even if the client ignores the error', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
 
@@ -74,14 +74,14 @@ test('F2: a transaction cannot commit after a failed fence, even if the client i
 })
 
 test('the fence rejects another holder that has the same token', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
 
   await assert.rejects(write(url, { ...lease, holder: 'b' }, 'select 1'), LOST)
 })
 
 test('the fence fails on a connection without a transaction', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
 
@@ -89,7 +89,7 @@ test('the fence fails on a connection without a transaction', async () => {
 })
 
 test('F1: a takeover waits for an open fenced transaction', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
   await client.query('begin')
@@ -110,7 +110,7 @@ for (const [state, statement] of [
   ['has sent a statement that does not end', 'select pg_sleep(600)'],
 ] as const) {
   test(`F3: a takeover completes if the client of a fenced transaction ${state}`, async () => {
-    const url = await freshPostgresUrl()
+    const url = await freshPostgresUrl('leaders')
     const lease = await grant(url, 'a')
     await using client = await connect(url)
     await client.query('begin')
@@ -128,7 +128,7 @@ for (const [state, statement] of [
 }
 
 test('the fence keeps shorter timeouts, and its own end with the transaction', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
   const read = async (): Promise<unknown> => {
@@ -146,7 +146,7 @@ test('the fence keeps shorter timeouts, and its own end with the transaction', a
 })
 
 test('R1, R2: after a restore from a dump, tokens exceed those that the dump does not know', async () => {
-  const [url, restoredUrl] = [await freshPostgresUrl(), await freshPostgresUrl()]
+  const [url, restoredUrl] = [await freshPostgresUrl('leaders'), await freshPostgresUrl()]
   const bin = dirname(requireServer(...postgresServers()))
   const dumped = await grant(url, 'a')
   const { stdout: dump } = await promisify(execFile)(join(bin, 'pg_dump'), [url])
@@ -166,7 +166,7 @@ test('R1, R2: after a restore from a dump, tokens exceed those that the dump doe
 })
 
 test('a running process detects a restore from a snapshot by its lower token', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await using candidate = await startCandidate({ database: url })
   const before = await candidate.term(1)
 
@@ -184,7 +184,7 @@ test('a running process detects a restore from a snapshot by its lower token', a
 })
 
 test('acceptToken rejects lower tokens, and a higher one waits for open transactions', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await grant(url, 'a')
   await using first = await connect(url)
   await using second = await connect(url)
@@ -207,7 +207,7 @@ test('acceptToken rejects lower tokens, and a higher one waits for open transact
 })
 
 test('acceptToken works under a role without access to the hf schema, and keeps that role', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await grant(url, 'a')
   await using client = await connect(url)
   const name = "ü's $$ job"

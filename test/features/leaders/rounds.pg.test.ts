@@ -56,7 +56,7 @@ const addLine = (tx: SqlExecutor, n: number): Promise<unknown> =>
   tx.query('insert into line (n, token) values ($1, 0)', [n])
 
 test('a leader renews its lease while the pool of its service is exhausted', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await using host = await startHost(
     url,
     leader('job', { ttl: '3s', every: '1h' }, () => {}),
@@ -68,7 +68,7 @@ test('a leader renews its lease while the pool of its service is exhausted', asy
 })
 
 test('a campaign renews its lease while its pg pool is exhausted, and after its connection breaks', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const pool = new Pool({ connectionString: url, max: 2, application_name: 'campaign' })
   await using candidate = await startCandidate({ database: pool, ttl: '3s' })
   await candidate.term(1)
@@ -107,7 +107,7 @@ test('a campaign rejects invalid arguments', async () => {
 })
 
 test('D1: a failed round leaves neither rows nor a cursor, and the next process continues from the cursor', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   let failures = 1
   const countTo = (last: number): Leader<typeof ledger, SqlExecutor> =>
     leader('job', { every: '5ms', cursor: z.int() }, async ({ tx, cursor = 0 }) => {
@@ -126,7 +126,7 @@ test('D1: a failed round leaves neither rows nor a cursor, and the next process 
 })
 
 test('D2: a round does not commit if its cursor has advanced since it was read', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await using _ = await startHost(
     url,
     leader(
@@ -152,7 +152,7 @@ test('D2: a round does not commit if its cursor has advanced since it was read',
 })
 
 test('a stored cursor that no longer fits its schema is reported and kept', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   const cursors = (): Promise<unknown[]> => queryOnce(url, 'select cursor from hf.leader')
   {
     await using _ = await startHost(
@@ -172,7 +172,7 @@ test('a stored cursor that no longer fits its schema is reported and kept', asyn
 })
 
 test('a prepare phase that exceeds its timeout is aborted, and the lease is released', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await using host = await startHost(
     url,
     leader(
@@ -189,7 +189,7 @@ test('a prepare phase that exceeds its timeout is aborted, and the lease is rele
 })
 
 test('an instance whose rounds keep failing releases the lease, and a campaign on its database can take it', async () => {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('leaders')
   await using host = await startHost(
     url,
     leader('job', { every: '1h' }, () => assert.fail('broken')),

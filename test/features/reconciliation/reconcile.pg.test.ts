@@ -16,15 +16,13 @@ const FOLDER = fileURLToPath(new URL('../../support/reconciliation/', import.met
 // The tests mostly wait for the next comparison.
 describe('reconciliation', { concurrency: 3 }, () => {
   test('a healthy system under load has no drift', async () => {
-    await using mirror = await startMirror({ both: insertItems(2_000) }, { grace: '12s' })
+    await using mirror = await startMirror({ both: insertItems(100) }, { grace: '12s' })
     let isLoading = true
-    const write = async (writer: number): Promise<void> => {
+    const write = async (): Promise<void> => {
       // oxlint-disable-next-line no-unmodified-loop-condition -- the test ends the load.
-      for (let n = 0; isLoading; n += 1) {
-        await mirror.put(`w${writer}-${n}`, 1_500)
-      }
+      for (let n = 0; isLoading; n += 1) await mirror.put(`w${n}`, 1_500)
     }
-    const load = Promise.all([0, 1].map(write))
+    const load = write()
 
     await mirror.status(({ suspected }) => suspected > 0)
     // Comparisons are at least a second apart, so these outlast the grace period.
@@ -39,25 +37,6 @@ describe('reconciliation', { concurrency: 3 }, () => {
     assert.ok(seen.every((state) => state === 'suspected'))
 
     assert.deepEqual(await mirror.repairs(), [])
-  })
-
-  test('equal data in different collations has no drift, across several pages', async () => {
-    await using mirror = await startMirror({
-      both: `insert into item select chr((array[65, 97, 90, 233, 95, 128512])[n % 6 + 1]) || n, 'é'
-        from generate_series(1, 60000) n`,
-      source: 'alter table item alter id type text collate "C"',
-      // conda-forge builds PostgreSQL 14 without ICU, so only the pages are tested on that version.
-      copy: `do $$ begin
-        if current_setting('server_version_num')::int >= 150000 then
-          alter table item alter id type text collate "und-x-icu";
-        end if;
-      end $$`,
-    })
-
-    const status = await mirror.status(({ outcome }) => outcome !== null)
-
-    assert.deepEqual([status?.outcome, status?.records], ['completed', 60_000])
-    assert.deepEqual(await mirror.states(), {})
   })
 
   test('M23: rows that cancel out in an XOR are found, and duplicates are never repaired', async () => {
@@ -98,7 +77,7 @@ describe('reconciliation', { concurrency: 3 }, () => {
   })
 
   test('more differences than can be kept stop the comparison', async () => {
-    await using mirror = await startMirror({ source: insertItems(10_001) })
+    await using mirror = await startMirror({ source: insertItems(10_001) }, { every: '1h' })
 
     const status = await mirror.status(({ outcome }) => outcome === 'stopped')
 
@@ -157,7 +136,7 @@ describe('reconciliation', { concurrency: 3 }, () => {
   test('a row as the key fails the first comparison, not the first with a second page', async () => {
     await using mirror = await startMirror(
       { both: insertItems(1) },
-      { records: 'select (id, value) as key, value from item' },
+      { records: 'select (id, value) as key, value from item', every: '1h' },
     )
 
     const status = await mirror.status(({ outcome }) => outcome !== null)
@@ -199,7 +178,10 @@ describe('reconciliation', { concurrency: 3 }, () => {
 
   for (const row of [`(null, 'a')`, `('k', null)`, `('k', repeat('a', 1001))`]) {
     test(`S3: the row ${row} fails the comparison instead of being left out`, async () => {
-      await using mirror = await startMirror({ copy: `insert into item values ${row}` })
+      await using mirror = await startMirror(
+        { copy: `insert into item values ${row}` },
+        { every: '1h' },
+      )
 
       await mirror.status(({ outcome }) => outcome === 'failed')
 

@@ -4,10 +4,10 @@ import type { LeaderLease } from 'holdfast/leaders'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
+import { leadersFeature } from '../../../packages/holdfast/src/features/leaders/index.ts'
 import { leaderStores } from '../../../packages/holdfast/src/features/leaders/leader-store.ts'
 import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { createLeaseStore } from '../../../packages/holdfast/src/db/leases/lease.ts'
-import { ALL_FEATURES } from '../all-features.ts'
 import { write } from './rig.ts'
 
 const TTL_MS = 60_000
@@ -17,7 +17,7 @@ export async function grant(url: string, holder: string): Promise<LeaderLease> {
   const world = nodeWorld(httpNetwork())
   const database = openDatabase(connectPostgres({ url }), world)
   try {
-    await migrate(database, [], ALL_FEATURES)
+    await migrate(database, [], { features: [{ ...leadersFeature, isUsed: true }] })
     const options = {
       world,
       database,

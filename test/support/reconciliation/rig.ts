@@ -1,6 +1,7 @@
 /** Runs the system in `system.ts` on PostgreSQL. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
+import pg from 'pg'
 import type { ReconciliationStatus } from '../../../packages/holdfast/src/model/index.ts'
 import { freshPostgresUrl } from '../databases.ts'
 import { eventually } from '../eventually.ts'
@@ -16,14 +17,18 @@ export const insertItems = (count: number): string =>
 
 /** Starts the system. */
 export async function startMirror(contents: Contents, options: MirrorOptions = {}) {
-  const urls = { source: await freshPostgresUrl(), copy: await freshPostgresUrl() }
-  const environment = { PORT: '0', DATABASE_URL_SOURCE: urls.source, DATABASE_URL_COPY: urls.copy }
+  const urls = { source: await freshPostgresUrl('core'), copy: await freshPostgresUrl('core') }
+  const environment = {
+    PORT: '0',
+    HOLDFAST_LOG_OUTPUT: 'none',
+    DATABASE_URL_SOURCE: urls.source,
+    DATABASE_URL_COPY: urls.copy,
+  }
   const errors: unknown[] = []
   const start = (mirrorOptions: MirrorOptions) =>
     serve(createMirror(mirrorOptions), {
       environment,
       onTelemetry: (event) => void (event.type === 'error' && errors.push(event.error)),
-      onLog: () => undefined,
     })
   // The first start only migrates.
   await (await start({ isReconciled: false })).drain()
@@ -33,7 +38,8 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
     ),
   )
   const running = await start(options)
-  const inCopy = <Row>(text: string) => queryOnce<Row & object>(urls.copy, text)
+  const observer = new pg.Pool({ connectionString: urls.copy, max: 1 })
+  const inCopy = async <Row>(text: string) => (await observer.query<Row & object>(text)).rows
   // The aggregate is null both before the first comparison starts and while it runs.
   const finishedAt = async (): Promise<unknown> => {
     const text = 'select max(finished_at)::text as at from hf.reconciliation'
@@ -50,7 +56,7 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
         headers: { 'content-type': 'application/json', 'idempotency-key': id },
         body: JSON.stringify({ id, value: 'a', delayMs }),
       })
-      await Promise.all([response.arrayBuffer(), pause(20)])
+      await Promise.all([response.arrayBuffer(), pause(200)])
     },
     repairs: async () =>
       (await inCopy<{ id: string }>('select id from repair order by id')).map(({ id }) => id),
@@ -75,6 +81,6 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
       }, 'the reconciliation has the expected status')
       return found
     },
-    [Symbol.asyncDispose]: () => running.drain(),
+    [Symbol.asyncDispose]: () => running.drain().finally(() => observer.end()),
   }
 }

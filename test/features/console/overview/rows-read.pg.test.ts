@@ -161,17 +161,15 @@ test('no read of the console grows with the retained work', { timeout: 900_000 }
     let total = await countRowsRead()
     for (const [route, requests] of Object.entries(REQUESTS))
       for (const [parameters, rowsMax, rowsMaxPerName = 0] of requests) {
-        const startMs = performance.now()
         // `Object.entries` loses the type of the keys.
         await callConsole(rig.url, route as keyof WorkRoutes, parameters)
-        const elapsedMs = Math.round(performance.now() - startMs)
         // Every request reads rows. PostgreSQL 14 can count them after their connection has gone.
         let rows = 0
         await eventually(async () => (rows = (await countRowsRead()) - total) > 0)
         total += rows
         const bound = rowsMax + rowsMaxPerName * NAMES
         const line = `${route} ${JSON.stringify(parameters)}, ${statistics} statistics: ${rows} rows of ${bound}`
-        t.diagnostic(`${line}, ${elapsedMs} ms`)
+        t.diagnostic(line)
         assert.ok(bound < JOBS, line)
         if (rows > bound) excessive.push(line)
       }

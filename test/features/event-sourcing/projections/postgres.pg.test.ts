@@ -20,6 +20,7 @@ import {
 import { postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'
+import { byLevel } from '../../../support/level.ts'
 import { queryOnce, startCluster } from '../../../support/postgres-cluster.ts'
 import { startPostgres } from '../../../support/postgres-server.ts'
 import { account, ledger, release, totals } from './ledger/system.ts'
@@ -72,7 +73,11 @@ for (const mode of ['async', 'inline'] as const) {
     ])
     const [one, two] = await Promise.all([rig.start(next), rig.start(next)])
     // The load is bounded, because these projections are not faster than it.
-    const stopLoad = startLoad(3, (loop) => ([old, one, two][loop] ?? old).pay(`a${loop % 2}`), 150)
+    const stopLoad = startLoad(
+      3,
+      (loop) => ([old, one, two][loop] ?? old).pay(`a${loop % 2}`),
+      byLevel({ push: 40, full: 150 }),
+    )
 
     try {
       await eventually(async () => (await one.status(2)).status === 'live')
@@ -174,7 +179,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
       versions.add(version)
     })
 
-    for (let round = 0; round < 3; round += 1) {
+    for (let round = 0; round < byLevel({ push: 2, full: 3 }); round += 1) {
       versions.clear()
       await Promise.race([eventually(() => versions.has(2)), stopLoad.failed])
       await rebuildProjection(rig.database, V2)

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { SqlExecutor } from 'holdfast'
 import { type Projection, projection } from 'holdfast/event-sourcing'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
-import { byLevel } from '../../../support/level.ts'
+import { byLevel, isFull } from '../../../support/level.ts'
 import { findProtectedRun } from '../../../support/seeds.ts'
 import { account, ledger, selectDifferences, shardedRelease, totals } from './ledger/system.ts'
 
@@ -65,12 +65,13 @@ test('projections apply each event once through moves, reverts and crashes', asy
   )
 })
 
-test('projections apply each event once under all faults', async () => {
-  const { violations, faultsFired } = await simulate(both, { ...scenario, seeds: SCALE })
+if (isFull)
+  test('projections apply each event once under all faults', async () => {
+    const { violations, faultsFired } = await simulate(both, { ...scenario, seeds: SCALE })
 
-  assert.deepEqual(violations, [])
-  assert.notDeepEqual(faultsFired, {})
-})
+    assert.deepEqual(violations, [])
+    assert.notDeepEqual(faultsFired, {})
+  })
 
 test('the rehearsal names a projection that writes the rows of another bucket', async () => {
   const sum: Projection<SqlExecutor> = projection('totals', {

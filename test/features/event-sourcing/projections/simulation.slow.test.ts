@@ -38,7 +38,8 @@ function scenario(isInline: boolean): SimulateOptions {
   }
 }
 
-for (const mode of ['async', 'inline'] as const) {
+// On a push, `sharded-simulation.slow.test.ts` runs an inline projection under faults, and `postgres.pg.test.ts` builds one.
+for (const mode of byLevel({ push: ['async'] as const, full: ['async', 'inline'] as const })) {
   test(`${mode}: a version that is built during a rolling deploy, under all faults, equals the incremental one`, async () => {
     const [v1, v2] = [totals(1, { mode, batchSize: 2 }), totals(2, { mode, batchSize: 2 })]
 

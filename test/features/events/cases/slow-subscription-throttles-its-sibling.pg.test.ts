@@ -8,6 +8,7 @@ import { TRANSPORTS } from '../../../conformance/work-queue/event-transports.ts'
 import { range, SECOND, tenant } from '../../../conformance/work-queue/rig.ts'
 import { postgres } from '../../../support/databases.ts'
 import { enqueueReceived } from '../../../../packages/holdfast/src/execution/outbox/index.ts'
+import { byLevel } from '../../../support/level.ts'
 import { storedEvent } from '../../../support/event-relays.ts'
 
 const HTTP = { name: 'HTTP' }
@@ -67,7 +68,7 @@ for (const transport of TRANSPORTS) {
   })
 }
 
-test('a subscription does not pass over the 2,000 users who wait for its sibling', async () => {
+test('a subscription does not pass over the many users who wait for its sibling', async () => {
   await using rig = await EventRig.open(postgres, HTTP, { siblings: HANGING })
   const countRoundTrips = async (): Promise<number> => {
     const before = rig.time.roundTrips
@@ -77,7 +78,7 @@ test('a subscription does not pass over the 2,000 users who wait for its sibling
     return rig.time.roundTrips - before
   }
   const alone = await countRoundTrips()
-  await queueForUsers(rig, 'exported', 2_000)
+  await queueForUsers(rig, 'exported', byLevel({ push: 500, full: 2_000 }))
   const beside = await countRoundTrips()
   assert.ok(beside < 1.5 * alone, `${beside} round trips, against ${alone}`)
 })

@@ -90,7 +90,6 @@ for (const method of ['held', 'logical'] as const)
     let runs = 0
     const failOnce = async () => assert.notEqual((runs += 1), 1)
     await using rig = await openOnServers(2, {
-      template: 'jobs',
       declare: (shards) => declare(shards, failOnce),
     })
     const sweep = () => rig.call('sweep', { owner: rig.ownerIn(1) })
@@ -113,7 +112,6 @@ for (const method of ['held', 'logical'] as const)
 
 test('a release whose shardBy gives a waiting job another bucket reports that', async () => {
   await using rig = await openOnServers(2, {
-    template: 'jobs',
     declare: (shards) => declare(shards, async () => assert.fail()),
   })
   const reports = () => rig.errors.map(String).filter((each) => each.includes('`shardBy`'))

@@ -13,7 +13,6 @@ import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'
 import { type MoveRig, startLoad, unreachable } from './rig.ts'
 import { connect, openOnServers } from './servers.ts'
-import { BUCKETS } from './system.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
 
 const COPIED = /"catch-up"/
@@ -34,7 +33,8 @@ async function assertReverts(rig: MoveRig, { id }: Move, reason: RegExp): Promis
 
 test('one shard grows to three under load, although the mover is killed at every step', async () => {
   await using rig = await openOnServers(3)
-  const owners = Array.from({ length: BUCKETS }, (_, bucket) => rig.ownerIn(bucket))
+  const bucketsPerMove = byLevel({ push: 2, full: 10 })
+  const owners = Array.from({ length: 5 * bucketsPerMove }, (_, bucket) => rig.ownerIn(bucket))
   for (const owner of owners) await rig.deposit(owner)
   const points = [
     /'prepared', schema/,
@@ -57,10 +57,15 @@ test('one shard grows to three under load, although the mover is killed at every
   ]
   {
     await using running = new AsyncDisposableStack()
-    running.use(startLoad(rig, owners, byLevel({ push: 2, full: 4 })))
+    running.use(
+      startLoad(rig, owners, byLevel({ push: 1, full: 4 }), byLevel({ push: 200, full: 10 })),
+    )
     // Each point kills one mover, and each move has a mover killed in each of several steps.
     const grow = async (part: number): Promise<void> => {
-      const buckets = Array.from({ length: 10 }, (_, index) => 10 * part + index)
+      const buckets = Array.from(
+        { length: bucketsPerMove },
+        (_, index) => bucketsPerMove * part + index,
+      )
       const { id, method } = await rig.start({ buckets, to: part % 2 === 0 ? 'b' : 'c' })
       assert.equal(method, 'logical')
       for (const point of points.filter((_, index) => index % 4 === part))
@@ -73,11 +78,10 @@ test('one shard grows to three under load, although the mover is killed at every
     await grow(3)
   }
 
-  assert.deepEqual(await Promise.all([0, 10, 40].map((each) => rig.ownersOf(each))), [
-    ['b'],
-    ['c'],
-    ['a'],
-  ])
+  assert.deepEqual(
+    await Promise.all([0, 1, 4].map((part) => rig.ownersOf(bucketsPerMove * part))),
+    [['b'], ['c'], ['a']],
+  )
   await rig.assertIntact()
   await rig.assertEventsInOrder()
 })

@@ -35,7 +35,6 @@ import {
 import type { DatabaseEngine } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'
-import type { Template } from '../../../support/migrated-templates.ts'
 import { AUDIT_TABLES, declareWallets, WALLET_TABLES, type WalletSystem } from './system.ts'
 
 /** A database that the rig closes when it is disposed of. */
@@ -47,8 +46,6 @@ export interface ExtraTables {
   readonly sql?: string
   /** Replaces the declarations. */
   readonly declare?: (shards: readonly string[]) => WalletSystem
-  /** The template of the shards. @defaultValue 'workflows' */
-  readonly template?: Template
 }
 
 /**
@@ -97,8 +94,7 @@ export class MoveRig implements AsyncDisposable {
 
   /** Starts the wallets on two shards of one engine. */
   static async onEngine(engine: DatabaseEngine, extra?: ExtraTables): Promise<MoveRig> {
-    const template = extra?.template ?? 'workflows'
-    const shards = [await engine.fresh(template), await engine.fresh(template)]
+    const shards = [await engine.fresh('sharding'), await engine.fresh('sharding')]
     return MoveRig.open(await engine.fresh('core'), shards, extra)
   }
 

@@ -48,7 +48,7 @@ export async function openOnServers(shards: number, extra?: ExtraTables): Promis
   servers ??= Promise.all(SETTINGS.map((own) => startSharedServer([...COMMON, ...own])))
   const running = await servers
   const pools = await Promise.all(
-    running.slice(0, shards).map((server) => fresh(extra?.template ?? 'workflows', server)),
+    running.slice(0, shards).map((server) => fresh('sharding', server)),
   )
   return MoveRig.open(await fresh('core', running.at(-1)), pools, extra)
 }

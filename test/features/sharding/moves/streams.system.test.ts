@@ -53,7 +53,6 @@ const REPLICATION_WORKERS = 'select from pg_stat_subscription where pid is not n
 function open(beforeDeferred?: () => Promise<void> | void): Promise<MoveRig> {
   return openOnServers(2, {
     sql: PROJECTION_TABLES,
-    template: 'projections',
     declare: (shards) => declareEventSourced(shards, beforeDeferred),
   })
 }
@@ -147,7 +146,6 @@ for (const method of ['logical', 'held'] as const)
   test(`${method}: a parked stream moves with its bucket, and the new shard applies its missing events`, async () => {
     await using rig = await openOnServers(2, {
       sql: `${PROJECTION_TABLES} alter table deferred add constraint short check (cardinality(versions) < 3);`,
-      template: 'projections',
       declare: (shards) => declareEventSourced(shards, undefined, 'park-stream'),
     })
     const PARKED = 'select last_version - version from hf.projection_parked'

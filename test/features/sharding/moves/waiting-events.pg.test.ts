@@ -61,8 +61,8 @@ async function assertSurvived(
 
 test('waiting events are delivered once and in order after a move', async () => {
   await using rig = await MoveRig.open(await postgres.fresh('core'), [
-    await postgres.fresh('workflows'),
-    await postgres.fresh('workflows'),
+    await postgres.fresh('sharding'),
+    await postgres.fresh('sharding'),
   ])
 
   await assertSurvived(rig, 'b', () => rig.move({ buckets: [1, 2, 3], to: 'b' }))
@@ -78,7 +78,7 @@ test('waiting events are delivered once and in order after a failover', async ()
   const shard = Object.assign(pool, { url: address.url, [Symbol.asyncDispose]: () => pool.close() })
   await using rig = await MoveRig.open(await postgres.fresh('core'), [
     shard,
-    await postgres.fresh('workflows'),
+    await postgres.fresh('sharding'),
   ])
 
   await assertSurvived(rig, 'a', async () => {

@@ -11,11 +11,7 @@ import { MoveRig } from '../moves/rig.ts'
 for (const engine of engines) {
   for (const release of ['old', 'new'] as const) {
     test(`${engine.name}: the ${release} release reverts a move that has not copied the streams`, async () => {
-      const extra = {
-        template: 'projections',
-        sql: PROJECTION_TABLES,
-        declare: declareEventSourced,
-      } as const
+      const extra = { sql: PROJECTION_TABLES, declare: declareEventSourced }
       await using rig = await MoveRig.onEngine(engine, extra)
       const service = { ...rig.declared.wallets, streams: [], projections: [] }
       const old = createMover({ service, world: rig.world, shards: rig.moverShards() })

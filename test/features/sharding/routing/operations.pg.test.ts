@@ -29,7 +29,7 @@ const owners = async (given: Record<string, string>) =>
 
 describe('operating a sharded service', () => {
   test('migrate, doctor, workflows and dead-letters cover every shard, and ignore old copies', async () => {
-    await using rig = await Rig.create()
+    await using rig = await Rig.create(['a', 'b'], 'core')
     const environment = { DATABASE_URL_CARTS: rig.url('a'), DATABASE_URL_CARTS__B: rig.url('b') }
     const run = async (...args: string[]) =>
       JSON.parse((await runCli([...args, FOLDER, '--json'], environment)).out)

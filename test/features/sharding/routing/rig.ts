@@ -31,6 +31,7 @@ import {
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
 import { eventually } from '../../../support/eventually.ts'
+import type { Template } from '../../../support/migrated-templates.ts'
 import { cartsService, database, shop } from './carts/system.ts'
 
 /** A running instance of the service. */
@@ -60,9 +61,12 @@ export class Rig implements AsyncDisposable {
     this.#urls = urls
   }
 
-  static async create(names: readonly string[] = ['a', 'b']): Promise<Rig> {
+  static async create(
+    names: readonly string[] = ['a', 'b'],
+    template: Template = 'sharding',
+  ): Promise<Rig> {
     const urls = new Map<string, string>()
-    for (const name of names) urls.set(name, await freshPostgresUrl('workflows'))
+    for (const name of names) urls.set(name, await freshPostgresUrl(template))
     return new Rig(urls)
   }
 

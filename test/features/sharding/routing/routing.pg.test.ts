@@ -199,7 +199,7 @@ describe('a sharded service', () => {
   })
 
   test('an unsharded service keeps its idempotency keys, pending events and running workflows', async () => {
-    await using rig = await Rig.create()
+    await using rig = await Rig.create(['a', 'b'], 'workflows')
     const { sharding: _sharding, ...db } = cartsService.db
     const unsharded = { ...cartsService, db }
     const before = await rig.start({ a: 'a' }, unsharded)
@@ -253,7 +253,7 @@ describe('a sharded service', () => {
   })
 
   test('U1: events that arrived before the service was sharded follow their run, whenever it starts', async () => {
-    await using rig = await Rig.create()
+    await using rig = await Rig.create(['a', 'b'], 'workflows')
     const { sharding: _sharding, ...db } = cartsService.db
     const before = await rig.start({ a: 'a' }, { ...cartsService, db })
     const source = rig.database('a')
