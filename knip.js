@@ -33,7 +33,7 @@ export default {
         'test/package/environments/apps/**',
         'test/package/libraries/programs/**',
       ],
-      ignoreDependencies: ['@electric-sql/pglite-pgvector', ...linked],
+      ignoreDependencies: ['@electric-sql/pglite-pgvector', 'reflect-metadata', ...linked],
     },
     'packages/holdfast': {
       entry: [

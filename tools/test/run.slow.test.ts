@@ -202,12 +202,14 @@ test('the runner finds every test file, except those that need Citus or the pack
   )
 })
 
+/** A regression of the simulator may leave its variants to `--full`, because each starts a simulator in a new process. */
+const hasFullOnlyTests = (file: string) =>
+  !file.startsWith('test/dev/sim/') && /\bisFull\b/.test(readFileSync(file, 'utf8'))
+
 test('no test of a failure mode, a regression or a broker is left to `--full`', () => {
   const files = allTestFiles()
     .filter((file) => /\/(failures\/|regressions\/|conformance\/broker)/.test(file))
-    .filter(
-      (file) => jobsFor(file, 'push').length === 0 || /\bisFull\b/.test(readFileSync(file, 'utf8')),
-    )
+    .filter((file) => jobsFor(file, 'push').length === 0 || hasFullOnlyTests(file))
 
   assert.deepEqual(files, [])
 })
