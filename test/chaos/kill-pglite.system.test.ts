@@ -22,7 +22,7 @@ import { Market } from './market-process.ts'
 
 const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 1, full: 5 }))
 /** Enough orders to outlast the kills. No order completes while the market is down. */
-const ORDERS_PER_KILL = 40
+const ORDERS_PER_KILL = byLevel({ push: 12, full: 40 })
 
 test('kills on PGlite cause no lost or duplicate effects', async () => {
   const market = await Market.open()

@@ -13,6 +13,9 @@ export function launchBrowser(): Promise<Browser> {
     args: [
       '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1',
       '--no-proxy-server',
+      // Chromium would otherwise emulate a GPU, which takes more CPU time than drawing without one.
+      '--disable-gpu',
+      '--disable-software-rasterizer',
     ],
   })
 }
