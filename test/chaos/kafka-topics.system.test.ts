@@ -22,6 +22,7 @@ import { kafka } from 'holdfast/kafka'
 import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
+import { fetchApi } from '../../packages/holdfast/src/adapters/kafka/fetch.ts'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { PARTITIONS } from '../../packages/holdfast/src/execution/outbox/index.ts'
 import { cert } from '../support/certificate.ts'
@@ -457,19 +458,25 @@ test('a backlog continues after a slow handler and a rebalance (platformatic#228
   assert.deepEqual(await shop.seen(1_000), { a: upTo(500), b: upTo(500) })
 })
 
-test('idle partitions do not delay a busy one (kafkajs#806)', async () => {
+test('idle partitions do not delay a busy one (kafkajs#806)', async (context) => {
   await using shop = await deploy('idle', byLevel({ push: 10, full: 100 }))
+  const fetches = context.mock.method(fetchApi, 'async')
   await shop.start('ledger')
-  const latenciesMs = []
-  for (const n of upTo(10)) {
-    const startedMs = performance.now()
-    await write(shop, 'a', [n])
-    await shop.seen(n)
-    latenciesMs.push(performance.now() - startedMs)
-  }
+  await write(shop, 'a', [1])
+  await shop.seen(1)
 
-  // An idle fetch waits for 2 seconds, so every message after the first would take that long.
-  assert.ok(Math.min(...latenciesMs.slice(1)) < 1_500)
+  // An idle fetch blocks its connection while it waits, so no two partitions may share one.
+  const byPartition = await eventually(() => {
+    const found = Map.groupBy(
+      fetches.mock.calls,
+      (call) => call.arguments[7][0]?.partitions[0]?.partition,
+    )
+    return found.size > 1 && found
+  })
+  const connections = [...byPartition.values()].flatMap((calls) => [
+    ...new Set(calls.map((call) => call.arguments[0])),
+  ])
+  assert.equal(new Set(connections).size, connections.length)
 })
 
 test('a database that loses its last commits consumes those messages again, in order', async () => {

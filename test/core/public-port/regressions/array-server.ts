@@ -1,6 +1,6 @@
 /**
  * The process that `invalid-array-exhausts-memory.pg.test.ts` attacks. It has one route for each schema
- * library, and answers every message with its CPU time in milliseconds.
+ * library.
  */
 import { scope } from 'arktype'
 import { command, contract, type Schema, service, sql, system } from 'holdfast'
@@ -88,6 +88,5 @@ const ordersService = service(orders, database, {
   },
 })
 const { origin } = await serve(system('arrays', { services: [ordersService] }))
-process.on('message', () => process.send?.(Math.round(process.cpuUsage().user / 1_000)))
 process.on('disconnect', () => process.exit())
 process.send?.(origin)

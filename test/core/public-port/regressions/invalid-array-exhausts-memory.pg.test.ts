@@ -1,6 +1,7 @@
 /**
  * Fuzzes the public port of a process with a small heap, with bodies that multiply the issues of each
- * schema library. The bound is on the process's CPU time, which other load barely changes.
+ * schema library. Without the limits, the first request exhausts the heap. `validation-cost.slow.test.ts`
+ * checks the bound on the work of a validation.
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
@@ -8,15 +9,13 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { byLevel } from '../../../support/level.ts'
+import { COMPILE_CACHE, NODE_FLAGS } from '../../../support/node-options.ts'
 
 const LIBRARIES = ['zod', 'zod3', 'valibot', 'arktype', 'other']
 const FIELDS = ['rows', 'record', 'strict', 'union', 'tree']
 const ITEMS = ['{}', '[]', '0', '""', 'null', '{"f0":0}', '[{},{}]', '{"rows":[{}]}']
 const BODY_BYTES = 1_000_000
 const REQUESTS_PER_LIBRARY = FIELDS.length * byLevel({ push: 1, full: 2 })
-
-/** A request takes about 100 ms on average. Without the limits, the first one takes the heap. */
-const CPU_MS_PER_REQUEST_MAX = 3_000
 
 /** Returns a generator of integers below a bound, which always gives the same sequence. */
 function createRandom(): (bound: number) => number {
@@ -37,10 +36,11 @@ function createValue(field: string, random: (bound: number) => number): string {
   return `${'[{"rows":'.repeat(depth)}[${items.join()}]${'}]'.repeat(depth)}`
 }
 
-test('no body exhausts the heap or the CPU, and a large valid one is accepted', async (t) => {
+test('no body exhausts the heap, and a large valid one is accepted', async (t) => {
   const server = fork(new URL('./array-server.ts', import.meta.url), {
-    execArgv: ['--conditions=holdfast-src', '--max-old-space-size=192'],
+    execArgv: [...NODE_FLAGS, '--max-old-space-size=192'],
     env: {
+      ...COMPILE_CACHE,
       PORT: '0',
       DATABASE_URL_ORDERS: await freshPostgresUrl(),
       HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
@@ -49,18 +49,12 @@ test('no body exhausts the heap or the CPU, and a large valid one is accepted', 
   })
   t.after(() => server.kill('SIGKILL'))
   const died = once(server, 'exit').then(() => assert.fail('the server died'))
-  const receive = async () => (await Promise.race([once(server, 'message'), died]))[0]
-  const origin: string = await receive()
-  let cpuMs: number = (server.send('usage'), await receive())
+  const [origin] = await Promise.race([once(server, 'message'), died])
   const post = async (library: string, body: string, type = 'json') => {
     const headers = { 'content-type': `application/${type}` }
     const response = await fetch(`${origin}/${library}`, { method: 'POST', headers, body })
     const text = await response.text()
-    const before = cpuMs
-    server.send('usage')
-    cpuMs = await receive()
     const request = `${library} ${body.slice(0, 60)}`
-    assert.ok(cpuMs - before < CPU_MS_PER_REQUEST_MAX, `${request} took ${cpuMs - before} ms`)
     assert.ok(response.status < 500 && text.length < 20_000, `${request}: ${text.slice(0, 300)}`)
     return `${response.status} ${text}`
   }
