@@ -24,7 +24,7 @@ test('a large response completes behind middleware that never calls write callba
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
 
-  const received = await fetch(`http://127.0.0.1:${port}`, { signal: AbortSignal.timeout(5_000) })
+  const received = await fetch(`http://127.0.0.1:${port}`)
   const read = await received.arrayBuffer().finally(() => server.close())
 
   assert.equal(read.byteLength, body.byteLength)

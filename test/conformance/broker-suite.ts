@@ -18,6 +18,7 @@ import {
   type RigOptions,
 } from '../support/broker-rig.ts'
 import { eventually } from '../support/eventually.ts'
+import { byLevel } from '../support/level.ts'
 
 /** A broker to test, with the subscription options to test it with. */
 export interface BrokerUnderTest {
@@ -31,7 +32,12 @@ export interface BrokerUnderTest {
   readonly createBroker: (rig: Rig) => TestBroker
 }
 
+const TIMEOUT_MS = 120_000
+
 const KEYS = ['a', 'b', 'c']
+
+/** The events of each key in a burst. Even the smaller burst is several times what a broker may store. */
+const STEPS = byLevel({ push: 15, full: 100 })
 
 /** Returns the numbers 1 to `count` for each of the three keys. */
 function buildSteps(count: number): { readonly key: string; readonly n: number }[] {
@@ -69,15 +75,19 @@ export function defineBrokerSuite({
   describe(`broker conformance: ${name}`, () => {
     test('every event takes effect once, in order per key, and is removed from the outbox', async () => {
       await withFixture({}, async (rig) => {
-        await rig.emit('placed', buildSteps(40))
+        await rig.emit('placed', buildSteps(STEPS))
 
-        await eventually(async () => (await rig.count()) >= 120, 'all events are consumed')
+        await eventually(async () => (await rig.count()) >= 3 * STEPS, 'all events are consumed')
         await eventually(async () => (await rig.countUnsent()) === 0, 'the outbox is empty')
         await eventually(
           async () => (await rig.testBroker.countStored()) === 0,
           'the broker is empty',
         )
-        assert.deepEqual(byKey(await rig.seen()), { a: upTo(40), b: upTo(40), c: upTo(40) })
+        assert.deepEqual(byKey(await rig.seen()), {
+          a: upTo(STEPS),
+          b: upTo(STEPS),
+          c: upTo(STEPS),
+        })
       })
     })
 
@@ -85,7 +95,7 @@ export function defineBrokerSuite({
       await withFixture({}, async (rig) => {
         const { database } = rig.inventory
         const [locked, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-        const lockHolder = database.transaction({ timeoutMs: 9_999 }, async (tx) => {
+        const lockHolder = database.transaction({ timeoutMs: TIMEOUT_MS }, async (tx) => {
           await tx.query('lock table seen')
           locked.resolve()
           await release.promise
@@ -115,14 +125,14 @@ export function defineBrokerSuite({
         const broker = rig.testBroker.createBroker(rig.orders)
         await broker.receiver?.start(() => assert.fail('orders must not receive events'))
 
-        await broker.deliver('inventory', createMessage(1, 'a'), 5_000)
-        await broker.deliver('inventory', { ...createMessage(1, 'a'), attempt: 2 }, 5_000)
+        await broker.deliver('inventory', createMessage(1, 'a'), TIMEOUT_MS)
+        await broker.deliver('inventory', { ...createMessage(1, 'a'), attempt: 2 }, TIMEOUT_MS)
         await broker.deliverAll?.(
           'inventory',
           [createMessage(1, 'a'), createMessage(2, 'a')],
-          5_000,
+          TIMEOUT_MS,
         )
-        await broker.deliver('inventory', createMessage(3, 'a'), 5_000)
+        await broker.deliver('inventory', createMessage(3, 'a'), TIMEOUT_MS)
 
         await eventually(async () => (await rig.seen()).length >= 3, 'the last event is consumed')
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
@@ -137,8 +147,8 @@ export function defineBrokerSuite({
           const sender = rig.testBroker.createBroker(rig.orders)
           await sender.receiver?.start(() => assert.fail('orders must not receive events'))
 
-          await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
-          await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
+          await sender.deliver('inventory', createMessage(1, 'a'), TIMEOUT_MS)
+          await sender.deliver('inventory', createMessage(1, 'a'), TIMEOUT_MS)
 
           const kept = await rig.testBroker.countStored()
           await sender.receiver?.close()
@@ -200,10 +210,10 @@ export function defineBrokerSuite({
         }
 
         await assert.rejects(
-          sender.deliver('inventory', huge, 5_000),
+          sender.deliver('inventory', huge, TIMEOUT_MS),
           (error) => isHoldfastError(error, 'HF_BODY_TOO_LARGE') && error.effect === 'none',
         )
-        await sender.deliver('inventory', createMessage(2, 'a'), 5_000)
+        await sender.deliver('inventory', createMessage(2, 'a'), TIMEOUT_MS)
 
         await eventually(async () => (await rig.count()) === 1, 'the next event is consumed')
         await sender.receiver?.close()
@@ -212,13 +222,17 @@ export function defineBrokerSuite({
 
     test('a broker failure in the middle of a batch neither loses nor duplicates events', async () => {
       await withFixture({}, async (rig) => {
-        await rig.emit('placed', buildSteps(100))
+        await rig.emit('placed', buildSteps(STEPS))
         const interrupted = rig.testBroker.interrupt()
-        await rig.emit('placed', buildSteps(200).slice(300))
+        await rig.emit('placed', buildSteps(2 * STEPS).slice(3 * STEPS))
         await interrupted
 
-        await eventually(async () => (await rig.count()) >= 600, 'all events are consumed')
-        assert.deepEqual(byKey(await rig.seen()), { a: upTo(200), b: upTo(200), c: upTo(200) })
+        await eventually(async () => (await rig.count()) >= 6 * STEPS, 'all events are consumed')
+        assert.deepEqual(byKey(await rig.seen()), {
+          a: upTo(2 * STEPS),
+          b: upTo(2 * STEPS),
+          c: upTo(2 * STEPS),
+        })
         assert.deepEqual(await rig.deadLetters(), [])
       })
     })

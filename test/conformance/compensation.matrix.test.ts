@@ -3,7 +3,7 @@
  * original call.
  */
 import assert from 'node:assert/strict'
-import { describe, test, type TestContext } from 'node:test'
+import { after, describe, test, type TestContext } from 'node:test'
 import {
   command,
   compensation,
@@ -16,11 +16,13 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import type { TransactionIsolation } from '../../packages/holdfast/src/model/index.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { z } from 'zod'
 import { purgeInboxRange } from '../../packages/holdfast/src/events/envelope/retention.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
+import { byLevel } from '../support/level.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { json } from '../support/scripted-server.ts'
 import {
@@ -97,16 +99,25 @@ function declareInventory(isolation: TransactionIsolation, hooks: Hooks, outputs
   })
 }
 
+const databases = new Map<DatabaseEngine, Database>()
+after(() => Promise.all([...databases.values()].map((database) => database.close())))
+
+/** Returns the database that the tests on this engine share, without rows. */
+async function emptyDatabase(engine: DatabaseEngine): Promise<Database> {
+  const database =
+    databases.get(engine) ??
+    (await createDatabaseWithTables(engine, 'create table entry (n serial, count int)'))
+  databases.set(engine, database)
+  for (const table of ['entry', 'hf.inbox']) await database.query(`delete from ${table}`)
+  return database
+}
+
 async function start(
   t: TestContext,
   engine: DatabaseEngine,
   isolation: TransactionIsolation = 'read committed',
 ) {
-  const database = await createDatabaseWithTables(
-    engine,
-    'create table entry (n serial, count int)',
-  )
-  t.after(() => database.close())
+  const database = await emptyDatabase(engine)
   const hooks: Hooks = {}
   const outputs: unknown[] = []
   const provider = declareInventory(isolation, hooks, outputs)
@@ -139,11 +150,12 @@ async function start(
     )
   const blocked = Promise.withResolvers<void>()
   const transact = database.transaction.bind(database)
-  database.transaction = (options, work) =>
-    transact(options, work).catch((error: unknown) => {
+  t.mock.method(database, 'transaction', (...args: Parameters<typeof transact>) =>
+    transact(...args).catch((error: unknown) => {
       if (isHoldfastError(error, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS')) blocked.resolve()
       throw error
-    })
+    }),
+  )
   const untilBlocked = (): Promise<void> => blocked.promise
   return { database, hooks, outputs, downstream, send, entries, untilBlocked }
 }
@@ -365,7 +377,7 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
           if (!isCompensated) await race(id, names)
         }
 
-        for (let round = 0; round < 15; round += 1) {
+        for (let round = 0; round < byLevel({ push: 4, full: 15 }); round += 1) {
           await Promise.all([
             race(`r${round}`, ['reserve', 'release', 'reserve', 'release']),
             race(`b${round}`, ['book', 'unbook', 'book', 'unbook']),

@@ -3,7 +3,7 @@
  * errors and compensations, at both isolation levels.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
 import type { Transaction } from '../../packages/holdfast/src/db/index.ts'
 import {
@@ -39,10 +39,12 @@ const OPEN_TRANSACTIONS = `select from pg_stat_activity where datname = current_
 const succeed: Handler = async (tx) => tx.query(WRITE).then(() => DONE)
 const refuse: Handler = async (tx) => tx.query(WRITE).then(() => REFUSED)
 
-/** Opens a database on which each instance has its own memory, and counts the handlers that run. */
+const database = await eventDatabase(await postgres.fresh())
+after(() => database.close())
+
+/** Empties the database. Each instance has its own memory, and the rig counts the handlers that run. */
 async function openRig(isolation: TransactionIsolation) {
-  const fresh = await postgres.fresh()
-  const database = await eventDatabase(fresh)
+  for (const table of ['seen', 'hf.inbox']) await database.query(`delete from ${table}`)
   const { system, orders } = eventSystem()
   const service = { ...orders, db: { ...orders.db, isolation } }
   // A request that polls continues when the test allows it, however slow the machine is.
@@ -58,7 +60,6 @@ async function openRig(isolation: TransactionIsolation) {
   const newInstance = (time: Partial<World> = { timers }) =>
     createTestContext({ system, service }, { world: { ...manualWorld(), ...time }, database })
   const rig = {
-    database,
     runs: 0,
     newInstance,
     send: (handler: Handler, instance = newInstance(), timeoutMs = 20_000) =>
@@ -105,7 +106,6 @@ async function openRig(isolation: TransactionIsolation) {
       assert.ok(rows.length <= 1, 'only the holder of the key is in a transaction')
     },
     countWrites: async () => (await database.query('select from seen')).rows.length,
-    [Symbol.asyncDispose]: () => fresh[Symbol.asyncDispose](),
   }
   return rig
 }
@@ -126,7 +126,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
     ['business error', refuse, REFUSED, 0],
   ] as const) {
     test(`${isolation}: duplicates on other instances run no handler, and replay a ${name}`, async () => {
-      await using rig = await openRig(isolation)
+      const rig = await openRig(isolation)
       const original = await rig.hold(handler)
       const duplicates = Array.from({ length: 3 }, () => rig.send(succeed))
       await rig.untilWaiting(3)
@@ -142,7 +142,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   }
 
   test(`${isolation}: one waiting duplicate runs if the original throws`, async () => {
-    await using rig = await openRig(isolation)
+    const rig = await openRig(isolation)
     const original = await rig.hold(async () => ({
       ...DONE,
       get isRefused(): never {
@@ -161,7 +161,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   })
 
   test(`${isolation}: a duplicate that outwaits the lock timeout is in progress`, async () => {
-    await using rig = await openRig(isolation)
+    const rig = await openRig(isolation)
     const original = await rig.hold(succeed)
     let nowMs = 0
     const clock = { ...nodeClock, monotonicMs: () => (nowMs += 1_000) }
@@ -174,7 +174,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   })
 
   test(`${isolation}: I5: a compensation waits for the original, and sees its commit`, async () => {
-    await using rig = await openRig(isolation)
+    const rig = await openRig(isolation)
     const original = await rig.hold(succeed)
     const found = rig.cancel()
     await rig.untilWaiting(1)
@@ -186,7 +186,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   })
 
   test(`${isolation}: I5: a command waits for a tombstone that is being written, and does not run`, async () => {
-    await using rig = await openRig(isolation)
+    const rig = await openRig(isolation)
     const [isLocked, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const cancellation = executeTransaction(rig.newInstance(), 20_000, async (tx) => {
       await lockCompensated(tx, claim)
@@ -206,7 +206,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
 }
 
 test('a duplicate on the same instance runs no handler while a business error is not yet stored', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const instance = rig.newInstance()
   const original = await rig.hold(refuseAfterError, instance)
   const duplicate = rig.send(succeed, instance)
@@ -219,7 +219,7 @@ test('a duplicate on the same instance runs no handler while a business error is
 })
 
 test('a duplicate that polls just after a rollback lets the original store its business error', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const held = Promise.withResolvers<Transaction>()
   const original = await rig.hold((tx) => (held.resolve(tx), refuse(tx)))
   const duplicate = rig.send(succeed)
@@ -235,7 +235,7 @@ test('a duplicate that polls just after a rollback lets the original store its b
 })
 
 test('K2: a duplicate on the same instance stops waiting, and does not block later ones', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const instance = rig.newInstance()
   const original = await rig.hold(succeed, instance)
   const impatient = rig.send(succeed, instance)
@@ -249,7 +249,7 @@ test('K2: a duplicate on the same instance stops waiting, and does not block lat
 })
 
 test('O2: if another instance takes the key before a business error is stored, both get its response', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const original = await rig.hold(refuseAfterError)
 
   const winner = await rig.send(succeed)
@@ -259,7 +259,7 @@ test('O2: if another instance takes the key before a business error is stored, b
 })
 
 test('a tombstone that arrives before a business error is stored stays in place', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const original = await rig.hold(refuseAfterError)
 
   assert.equal(await rig.cancel(), 'absent')
@@ -269,10 +269,10 @@ test('a tombstone that arrives before a business error is stored stays in place'
 })
 
 test('the primary key rolls a command back if its row was written without the lock', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   const original = await rig.hold(succeed)
   const { text, params } = insertRecordStatement(claim, { status: 200, body: 'other' })
-  await rig.database.query(text, params)
+  await database.query(text, params)
 
   await assert.rejects(original.finish(), { effect: 'none' })
 
@@ -280,7 +280,7 @@ test('the primary key rolls a command back if its row was written without the lo
 })
 
 test('O2: a business error of a command without a key rolls back its writes', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
 
   const options = { claim: undefined, timeoutMs: 20_000 }
   const { status } = await executeCommand(rig.newInstance(), options, refuse)
@@ -289,7 +289,7 @@ test('O2: a business error of a command without a key rolls back its writes', as
 })
 
 test('O2: a handler that has refused can add no write to the transaction that stores its response', async () => {
-  await using rig = await openRig('read committed')
+  const rig = await openRig('read committed')
   let leftRunning: Promise<unknown> = Promise.resolve()
 
   await rig.send(async ({ application }) => {

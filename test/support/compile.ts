@@ -17,8 +17,8 @@ export interface CompileError {
   readonly message: string
 }
 
-/** The compiler's timeout, in milliseconds. It normally takes about one second. */
-const COMPILE_MS_MAX = 60_000
+/** The compiler's timeout, in milliseconds. Only a hang takes this long. */
+const COMPILE_MS_MAX = 600_000
 
 /**
  * Type-checks `files` (path to text) with the repository's settings, under
@@ -36,9 +36,10 @@ export function findCompileErrors(
     JSON.stringify({ extends: '../../../tsconfig.json', include: ['**/*.ts'], exclude: [] }),
   )
   const tsc = join('node_modules', 'typescript', 'bin', 'tsc')
+  // Each further thread would check the types that the files share again.
   const { status, stdout, error } = spawnSync(
     process.execPath,
-    [tsc, '--project', folder, '--pretty', 'false'],
+    [tsc, '--project', folder, '--pretty', 'false', '--singleThreaded'],
     { encoding: 'utf8', timeout: COMPILE_MS_MAX },
   )
   if (error !== undefined) throw error

@@ -3,14 +3,14 @@
  * those of `rpc/server/access-control.ts`.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { edge, system, type System } from 'holdfast'
 import { type AccessMode, type IncomingRequest, type TelemetryEvent } from 'holdfast/node'
 import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
 import { loadHost } from '../../../packages/holdfast/src/adapters/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { type ConnectionPool, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
 import { assertAcknowledged } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { isOutage } from '../../../packages/holdfast/src/events/delivery/failures.ts'
@@ -43,6 +43,16 @@ interface Running extends AsyncDisposable {
   readonly advance: (ms: number) => void
 }
 
+const pools = new Map<string, ConnectionPool>()
+after(() => Promise.all([...pools.values()].map((pool) => pool.close())))
+
+/** The tests share each service's database, so a host must not close it. */
+async function poolOf(name: string): Promise<ConnectionPool> {
+  const pool = pools.get(name) ?? (await pglite.fresh())
+  pools.set(name, pool)
+  return { ...pool, close: async () => {} }
+}
+
 /** Starts one service. Its clock is frozen, so that a slow machine causes no load shedding. */
 async function start(
   name: string,
@@ -54,7 +64,7 @@ async function start(
   const clock = { monotonicMs: () => nowMs, wallMs: () => real.clock.wallMs() }
   // Timers for an absolute time would follow the real clock, and fire at once.
   const world = { ...real, clock, timers: { after: real.timers.after.bind(real.timers) } }
-  const connections = await pglite.fresh()
+  const connections = await poolOf(name)
   const denials: Denied[] = []
   const host = await loadHost({
     service: serviceOf(declared, name),
@@ -67,13 +77,15 @@ async function start(
     onTelemetry: (event) => event.type === 'access.denied' && denials.push(event),
   })
   await host.start()
+  const database = openDatabase(connections, real)
+  await database.query('truncate log, hf.inbox')
   return {
     denials,
     handle: host.handle,
     send: (request) => host.handle(toIncoming(request)),
     sendPublic: (request) => host.handlePublic(toIncoming(request)),
     log: async () => {
-      const { rows } = await openDatabase(connections, real).query<{ entry: string }>(
+      const { rows } = await database.query<{ entry: string }>(
         'select entry from log order by entry',
       )
       return rows.map(({ entry }) => entry)
@@ -162,15 +174,15 @@ test('A3: a denied request is not read, takes no key or quota, and gets no store
 
   const before = await service.send(denied)
   const refund = await service.send({ path: '/payments/refund', caller: 'support' })
-  const after = await service.send(denied)
+  const again = await service.send(denied)
   const charge = await service.send({ path: '/payments/charge', caller: 'orders' })
 
   assert.deepEqual(
-    [before, refund, after, charge].map(({ status }) => status),
+    [before, refund, again, charge].map(({ status }) => status),
     [403, 200, 403, 200],
   )
   assert.equal(refund.headers['idempotency-replayed'], undefined)
-  assert.equal(textOf(after), textOf(before))
+  assert.equal(textOf(again), textOf(before))
   assert.deepEqual(await service.log(), ['charge a', 'refund a'])
 })
 

@@ -39,7 +39,8 @@ describe('producers and the worker agree, and `tx` finds the tables', { concurre
   for (const schema of ['app', 'public', 'My app-1']) {
     for (const isPooled of [false, true]) {
       for (const wasIgnored of [false, true]) {
-        if (!isFull && schema !== 'app' && isPooled === wasIgnored) continue
+        // A push checks each schema with and without a pooler, and each pair of the two flags.
+        if (!isFull && (schema === 'app') !== (isPooled === wasIgnored)) continue
         test(JSON.stringify({ schema, isPooled, wasIgnored }), async () => {
           const direct = await createDatabase(schema)
           await using pooler = isPooled ? await startPgBouncer([direct], 'transaction') : undefined

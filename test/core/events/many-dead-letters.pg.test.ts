@@ -1,5 +1,5 @@
 /**
- * Tests that tens of thousands of dead letters do not block other keys and can be redriven at once.
+ * Tests that thousands of dead letters do not block other keys and can be redriven at once.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -13,8 +13,10 @@ import { deleteAndFetch } from '../../../packages/holdfast/src/execution/outbox/
 import { postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import { eventDatabase, outboxSize } from '../../support/event-world.ts'
+import { byLevel } from '../../support/level.ts'
 
-const KEYS = 50_000
+/** A redrive works in batches of 1,000. */
+const KEYS = byLevel({ push: 2_500, full: 50_000 })
 
 const FETCH_OPTIONS = { limit: 10, delivered: [] }
 
@@ -30,7 +32,7 @@ async function fill(database: Database, id: string, error: string | null): Promi
   )
 }
 
-test('50,000 keys that dead letters block do not delay other keys, and one redrive unblocks them all', async () => {
+test('thousands of keys that dead letters block do not delay other keys, and one redrive unblocks them all', async () => {
   const database = await eventDatabase(await postgres.fresh('core'))
   after(() => database.close())
   await fill(database, 'dead-', 'HF_HANDLER_FAILED: no')

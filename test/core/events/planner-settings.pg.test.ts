@@ -28,9 +28,10 @@ import {
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'
+import { byLevel } from '../../support/level.ts'
 import { flushStatistics } from '../../support/statistics.ts'
 
-const ROWS = 20_000
+const ROWS = byLevel({ push: 6_000, full: 20_000 })
 
 /** The maximum number of rows that the backlog gauge counts for an edge. */
 const COUNTED_MAX = 1_000

@@ -3,7 +3,7 @@
  * bypasses it with `transport: 'http'`.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import {
   createQueuedBroker,
   type PulledQueues,
@@ -19,6 +19,7 @@ import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/i
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import { pglite } from '../../support/databases.ts'
 import {
+  clear,
   type Consume,
   emitSteps,
   eventDatabase,
@@ -35,12 +36,14 @@ import { type MessageOutcome, MemoryBroker } from '../../support/memory-queues.t
 
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 
+const emitter = await eventDatabase(await pglite.fresh())
+const consumer = await eventDatabase(await pglite.fresh())
+after(() => Promise.all([emitter.close(), consumer.close()]))
+
 interface Fixture {
   readonly world: ManualWorld
   readonly broker: MemoryBroker
   readonly emit: (steps: readonly Step[]) => Promise<void>
-  readonly consumer: Database
-  readonly emitter: Database
   readonly telemetry: ReturnType<typeof createTestContext>['telemetry']
 }
 
@@ -65,9 +68,7 @@ async function withBroker(
   },
   work: (all: Fixture) => Promise<void>,
 ): Promise<void> {
-  await using first = await pglite.fresh()
-  await using second = await pglite.fresh()
-  const [emitter, consumer] = [await eventDatabase(first), await eventDatabase(second)]
+  for (const database of [emitter, consumer]) await clear(database)
   const world: ManualWorld = manualWorld({
     float: 0.5,
     send: async (_, { body, headers }) => inboxes[1](incomingRequest(body ?? '', headers)),
@@ -96,7 +97,7 @@ async function withBroker(
   )
   try {
     const emit: Fixture['emit'] = async (steps) => emitSteps(contexts[0], 'placed', steps)
-    await work({ world, broker, emit, consumer, emitter, telemetry: contexts[1].telemetry })
+    await work({ world, broker, emit, telemetry: contexts[1].telemetry })
   } finally {
     let isStopped = false
     const ended = Promise.all(stops.map((stop) => stop())).then(() => (isStopped = true))
@@ -143,10 +144,10 @@ test('a broker that loses acknowledged messages loses events', async () => {
 
     await until(
       all.world,
-      async () => (await countPending(all.emitter)) === 0 && all.broker.storedCount === 0,
+      async () => (await countPending(emitter)) === 0 && all.broker.storedCount === 0,
     )
     assert.ok(all.broker.lost > 0)
-    assert.ok((await readSeen(all.consumer)).length < steps.length)
+    assert.ok((await readSeen(consumer)).length < steps.length)
   })
 })
 
@@ -154,8 +155,8 @@ test("`transport: 'http'` bypasses that broker, and loses nothing", async () => 
   await withBroker({ transport: 'http', outcomeOf: faulty }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countPending(all.emitter)) === 0)
-    assertInOrder(await readSeen(all.consumer))
+    await until(all.world, async () => (await countPending(emitter)) === 0)
+    assertInOrder(await readSeen(consumer))
   })
 })
 
@@ -190,30 +191,30 @@ test('later events of a failing key wait behind it, and other keys continue', as
 
     await until(
       all.world,
-      async () => all.broker.storedCount === 0 && (await countPending(all.consumer)) === 3,
+      async () => all.broker.storedCount === 0 && (await countPending(consumer)) === 3,
     )
-    assert.equal(await countPending(all.emitter), 0)
-    assert.equal((await readSeen(all.consumer)).length, steps.length - 3)
+    assert.equal(await countPending(emitter), 0)
+    assert.equal((await readSeen(consumer)).length, steps.length - 3)
 
     isPoison = false
-    await retryNow(all.consumer)
-    await until(all.world, async () => (await countPending(all.consumer)) === 0)
-    assertInOrder(await readSeen(all.consumer))
+    await retryNow(consumer)
+    await until(all.world, async () => (await countPending(consumer)) === 0)
+    assertInOrder(await readSeen(consumer))
   })
 })
 
 test('I1: while the consumer cannot write, the broker keeps the message and no attempt is counted', async () => {
   await withBroker({}, async (all) => {
-    await all.consumer.query('set default_transaction_read_only = on')
+    await consumer.query('set default_transaction_read_only = on')
     await all.emit([{ key: 'a', n: 1 }])
     await until(all.world, () =>
       all.telemetry.some((each) => each.type === 'error' && each.operation === 'broker consumer'),
     )
     assert.equal(all.broker.storedCount, 1)
 
-    await all.consumer.query('set default_transaction_read_only = off')
+    await consumer.query('set default_transaction_read_only = off')
 
-    await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
+    await until(all.world, async () => (await readSeen(consumer)).length === 1)
     assert.ok(
       !all.telemetry.some((each) => each.type === 'event.delivery_failed' && each.attempts > 0),
     )
@@ -228,8 +229,8 @@ test('if a dependency fails for one key, the rest of its queue continues', async
   await withBroker({ consume: failForKeyB }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await readSeen(all.consumer)).length === steps.length - 4)
-    await until(all.world, async () => (await countPending(all.consumer)) === 4)
+    await until(all.world, async () => (await readSeen(consumer)).length === steps.length - 4)
+    await until(all.world, async () => (await countPending(consumer)) === 4)
   })
 })
 
@@ -241,7 +242,7 @@ test('I2: a redelivered message goes to the work queue before its handler starts
     broker = all.broker
     await all.emit([{ key: 'a', n: 1 }])
 
-    await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
+    await until(all.world, async () => (await readSeen(consumer)).length === 1)
     assert.deepEqual(storedCounts, [0], 'the broker was acknowledged first')
   })
 })
@@ -250,13 +251,13 @@ test('an event from a clock that is far ahead waits, and its queue continues', a
   await withBroker({ aheadMs: 600_000 }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countPending(all.consumer)) === steps.length)
+    await until(all.world, async () => (await countPending(consumer)) === steps.length)
     assert.equal(all.broker.storedCount, 0)
 
     all.world.advance(600_000)
-    await retryNow(all.consumer)
-    await until(all.world, async () => (await countPending(all.consumer)) === 0)
-    assertInOrder(await readSeen(all.consumer))
+    await retryNow(consumer)
+    await until(all.world, async () => (await countPending(consumer)) === 0)
+    assertInOrder(await readSeen(consumer))
   })
 })
 
@@ -269,24 +270,21 @@ test('a skipped dead letter has no effect when its message is delivered again', 
   const consume = (step: Step): void => (isFixed ? undefined : failBadKeys(step))
   await withBroker({ consume, retry: [] }, async (all) => {
     const { system, orders: service } = eventSystem()
-    const context = createTestContext(
-      { system, service },
-      { world: all.world, database: all.emitter },
-    )
+    const context = createTestContext({ system, service }, { world: all.world, database: emitter })
     const sender = createQueuedBroker(context, all.broker.queues())
     const time = new Date(all.world.clock.wallMs()).toISOString()
     const messages = [1, 2].map((n) => ({ ...createMessage(n, 'bad'), time }))
     await sender.deliverAll?.('inventory', messages.slice(0, 1), 1_000)
-    await until(all.world, async () => (await listDeadLetters(all.consumer)).length === 1)
-    await skip(all.consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
+    await until(all.world, async () => (await listDeadLetters(consumer)).length === 1)
+    await skip(consumer, { edge: EDGE }, { by: 'test', reason: 'invalid' })
     isFixed = true
 
     await sender.deliverAll?.('inventory', messages, 1_000)
 
     await until(
       all.world,
-      async () => all.broker.storedCount === 0 && (await countPending(all.consumer)) === 0,
+      async () => all.broker.storedCount === 0 && (await countPending(consumer)) === 0,
     )
-    assert.deepEqual(await readSeen(all.consumer), [{ key: 'bad', n: 2 }])
+    assert.deepEqual(await readSeen(consumer), [{ key: 'bad', n: 2 }])
   })
 })

@@ -121,9 +121,13 @@ test('pausing one caller does not affect another', async () => {
 })
 
 for (const broker of [undefined, 'reliable'] as const) {
-  test(`the events of a paused user wait in order, and others pass them (${broker ?? 'HTTP'})`, async () => {
-    const runsOf = await runUnder([EVENT], { pause: true, tenant: 'ann' }, broker && { broker })
-    assert.deepEqual(idsOf(runsOf('event')), [1, 3, 5, 7])
+  test(`the events and jobs of a paused user without a tenant wait in order, and others pass them (${broker ?? 'HTTP'})`, async () => {
+    const runsOf = await runUnder(
+      [EVENT, JOB],
+      { pause: true, tenant: 'ann' },
+      broker && { broker },
+    )
+    for (const kind of ['event', 'job']) assert.deepEqual(idsOf(runsOf(kind)), [1, 3, 5, 7], kind)
     assert.deepEqual(
       runs.filter(({ kind, id }) => kind === 'event' && id % 4 === 0).map(({ id }) => id),
       [0, 4],
@@ -151,9 +155,4 @@ test("on a broker, one user's lower concurrency does not delay another's events"
     },
   })
   assert.deepEqual(violations, [])
-})
-
-test('a job can be paused for a user without a tenant, in a service without tenancy', async () => {
-  const runsOf = await runUnder([JOB], { pause: true, tenant: 'ann' })
-  assert.deepEqual(idsOf(runsOf('job')), [1, 3, 5, 7])
 })

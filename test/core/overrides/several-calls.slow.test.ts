@@ -20,6 +20,7 @@ import {
 import { type OverrideOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../dev/sim/small-system.ts'
+import { byLevel } from '../../support/level.ts'
 
 const Plan = z.enum([
   'three',
@@ -128,7 +129,7 @@ async function runUnder(
   options: Omit<OverrideOptions, 'for'>,
   operation: 'enqueue' | 'announce' | 'start',
   plan: z.infer<typeof Plan>,
-  times = 1,
+  { times = 1, seconds = 20 } = {},
 ) {
   let during = counts
   const { violations } = await simulate(office, {
@@ -136,10 +137,10 @@ async function runUnder(
     faults: [],
     async workload(w) {
       Object.assign(counts, { texts: 0, finds: 0, finished: 0 })
-      const expiry = w.override(target, { ...options, for: '60s' })
+      const expiry = w.override(target, { ...options, for: `${seconds + 10}s` })
       await w.sleep('5s')
       for (let index = 0; index < times; index += 1) await w.client(desk)[operation]({ plan })
-      await w.sleep('50s')
+      await w.sleep(`${seconds}s`)
       during = { ...counts }
       await expiry
     },
@@ -147,13 +148,17 @@ async function runUnder(
   return { during, after: { ...counts }, found: violations.map(({ detail }) => detail) }
 }
 
-for (const [operation, caller] of [
-  ['enqueue', 'desk'],
-  ['announce', 'agent'],
+for (const [operation, caller, pushTarget] of [
+  ['enqueue', 'desk', 'desk>crm'],
+  ['announce', 'agent', 'crm'],
 ] as const) {
-  for (const target of [`${caller}>crm`, 'crm']) {
+  // A push checks each kind of work and each kind of target once.
+  for (const target of byLevel({ push: [pushTarget], full: [`${caller}>crm`, 'crm'] })) {
     test(`${operation}: three calls in a row finish under a rate of ${target}, which holds on average`, async () => {
-      const { during, found } = await runUnder(target, { rate: 0.2 }, operation, 'three', 8)
+      const { during, found } = await runUnder(target, { rate: 0.2 }, operation, 'three', {
+        times: 8,
+        seconds: 50,
+      })
       assert.deepEqual(found, [])
       assert.ok(during.finished >= 3, `${during.finished} finished`)
       assert.equal(during.finds, 3 * during.finished, 'no call was wasted')
@@ -190,6 +195,9 @@ for (const [operation, plan, target] of [
 
 test('a slow prepare phase does not time out and repeat because it waited for its turn', async () => {
   const target = 'agent<desk.announced'
-  const { after, found } = await runUnder(target, { concurrency: 1 }, 'announce', 'text slowly', 4)
+  const { after, found } = await runUnder(target, { concurrency: 1 }, 'announce', 'text slowly', {
+    times: 4,
+    seconds: 50,
+  })
   assert.deepEqual([after, found], [{ texts: 4, finds: 0, finished: 4 }, []])
 })

@@ -2,12 +2,13 @@
  * A system that esbuild has bundled into one file gives each service its own migrations.
  */
 import assert from 'node:assert/strict'
-import { cp, symlink } from 'node:fs/promises'
+import { cp, readFile, symlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { linkTemplate } from '../../../support/pglite-template.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 const serviceModule = (name: string): string => `
@@ -32,9 +33,16 @@ const SOURCES = {
       (error) => console.log(error.code, error.message, error.fix))`,
 }
 
-/** Bundles as docs/build/migrations.md describes. The folder has no node_modules. */
+let program: string | undefined
+
+/** Returns a folder that has the sources and their bundle, but no node_modules. */
 async function bundle(t: TestContext): Promise<Project> {
-  const files = await project(t, SOURCES)
+  program ??= await buildProgram(await project(t, SOURCES))
+  return project(t, { ...SOURCES, 'out/main.js': program })
+}
+
+/** Bundles as docs/build/migrations.md describes. */
+async function buildProgram(files: Project): Promise<string> {
   const { metafile, warnings } = await build({
     entryPoints: [fileURLToPath(files.url('main.js'))],
     outfile: fileURLToPath(files.url('out/main.js')),
@@ -54,7 +62,7 @@ async function bundle(t: TestContext): Promise<Project> {
   )
   assert.deepEqual(optional, [], 'bundling must not need an optional package')
   assert.deepEqual(warnings, [])
-  return files
+  return readFile(files.url('out/main.js'), 'utf8')
 }
 
 const copy = (files: Project, name: string, target: string) =>
@@ -95,8 +103,10 @@ test('a bundle can use the embedded database if PGlite is installed next to it',
   const files = await bundle(t)
   await copy(files, 'orders', 'out/migrations/orders')
   await symlink(resolve('node_modules'), files.url('node_modules'))
+  const HOLDFAST_DIR = fileURLToPath(files.url('data'))
+  await linkTemplate(HOLDFAST_DIR)
 
-  const output = await start(files, { HOLDFAST_SERVICES: 'orders' })
+  const output = await start(files, { HOLDFAST_SERVICES: 'orders', HOLDFAST_DIR })
 
   assert.equal(output, 'orders migrations applied: 0001_orders.sql\n')
 })
