@@ -8,11 +8,13 @@ import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { entries, eventually, JobRig } from '../features/jobs/rig.ts'
-import { postgres } from '../support/databases.ts'
+import { entries } from '../features/jobs/rig.ts'
 import { byLevel } from '../support/level.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { endless, LIMITS, pay } from './jobs-process.ts'
+import { eventually } from '../support/eventually.ts'
+import { readLog } from '../conformance/work-queue/rig.ts'
+import { startRealTimeWorker } from '../features/jobs/real-time-worker.ts'
 
 const JOBS = byLevel({ push: 1_000, full: 10_000 })
 
@@ -34,13 +36,13 @@ test('each job completes once within its limits, and a canceled one never runs a
       .split('\n')
       .filter((line) => line.startsWith(name))
       .map((line) => line.split(' ').slice(1).map(Number))
-  await using rig = await JobRig.open(postgres, { jobs: [pay, endless] })
+  await using rig = await startRealTimeWorker({ jobs: [pay, endless] })
   await rig.stop()
   await rig.db.transaction({ timeoutMs: 50_000 }, (tx) => tx.script(OBSERVE_CLAIMS))
   const count = async (from: string): Promise<number> =>
     (await rig.db.query<{ n: number }>(`select count(*)::int as n from ${from}`)).rows[0]?.n ?? 0
   const startWorker = async (): Promise<ChildProcess> => {
-    const child = fork(new URL('jobs-process.ts', import.meta.url), [rig.pool.url ?? '', file], {
+    const child = fork(new URL('jobs-process.ts', import.meta.url), [rig.url, file], {
       execArgv: [...NODE_FLAGS],
     })
     t.after(() => child.kill('SIGKILL'))
@@ -48,22 +50,23 @@ test('each job completes once within its limits, and a canceled one never runs a
     return child
   }
   const workers = await Promise.all([1, 2, 3].map(startWorker))
-  const { id } = await rig.outside().enqueue(endless, '')
-  const [pid] = await eventually(() => startsOf('endless')[0])
+  const { id } = await rig.jobs.enqueue(endless, '')
+  const [pid] = await eventually(() => startsOf('endless')[0] ?? false)
   for (let from = 0; from < JOBS; from += 1_000)
-    await rig.outside().enqueueMany(
+    await rig.jobs.enqueueMany(
       pay,
       entries(1_000, (index) => String(from + index)),
     )
 
-  const paused = await eventually(() =>
-    workers.find((each) => each.pid !== pid && each.pid === startsOf('pay').at(-1)?.[0]),
+  const paused = await eventually(
+    () =>
+      workers.find((each) => each.pid !== pid && each.pid === startsOf('pay').at(-1)?.[0]) ?? false,
   )
   paused.kill('SIGSTOP')
   workers.find((each) => each.pid === pid)?.kill('SIGKILL')
-  assert.equal(await rig.outside().cancel(endless, id), 'canceled')
+  assert.equal(await rig.jobs.cancel(endless, id), 'canceled')
   await startWorker()
-  await rig.until(endless, id, 'canceled')
+  await eventually(async () => (await rig.jobs.get(endless, id))?.status === 'canceled')
   await eventually(
     async () =>
       (await count(
@@ -75,7 +78,7 @@ test('each job completes once within its limits, and a canceled one never runs a
     await eventually(async () => (await count('log')) >= done)
   await eventually(async () => (await count('hf.job where expires_at is null')) === 0)
 
-  const lines = await rig.lines()
+  const lines = await readLog(rig.db)
   assert.deepEqual([lines.length, new Set(lines).size, startsOf('endless').length], [JOBS, JOBS, 1])
   const { concurrency, rate } = LIMITS
   assert.ok((await count('peak')) > 0)

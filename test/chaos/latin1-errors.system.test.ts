@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
-import { eventually } from '../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
+import { eventually } from '../support/eventually.ts'
 
 function charge(): void {
   throw new Error('can’t', { cause: new Error('5 €') })

@@ -10,12 +10,12 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { eventually } from '../features/jobs/rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { Vendor } from '../week/vendor.ts'
 import { Week } from '../week/week.ts'
+import { eventually } from '../support/eventually.ts'
 
 async function serveVendor(t: TestContext, vendor: Vendor): Promise<string> {
   const port = await freePorts(1)
@@ -85,15 +85,16 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
     },
     durationsMs: { slowCall: 4_000, restart: 2_000, lock: 6_000, outage: 2_000, night: 0 },
     async submit(tenant, items) {
-      await eventually(async () => {
+      const { isOk, text } = await eventually(async () => {
         const response = await fetch(`${instances[0].origin}/items`, {
           method: 'POST',
           headers: { 'content-type': 'application/json', 'x-api-key': tenant },
           body: JSON.stringify({ items }),
         })
-        assert.ok(response.ok || response.status >= 500, await response.text())
-        return response.ok
+        const answer = { isOk: response.ok, text: await response.text() }
+        return response.status < 500 && answer
       })
+      assert.ok(isOk, text)
     },
     async deploy(index) {
       instances[index]?.child.kill('SIGTERM')

@@ -10,7 +10,7 @@ import { assembleHost, httpNetwork, nodeWorld } from '../../packages/holdfast/sr
 import { readConfig } from '../../packages/holdfast/src/host/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { db } from '../features/schedules/jobs/system.ts'
-import { eventually } from '../features/jobs/rig.ts'
+import { eventually } from '../support/eventually.ts'
 
 const ran = new Set<string>()
 const Item = z.object({ id: z.string() })

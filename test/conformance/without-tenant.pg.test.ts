@@ -13,8 +13,8 @@ import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
-import { eventually } from '../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { eventually } from '../support/eventually.ts'
 
 const role = 'notes_tenant'
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
@@ -92,14 +92,18 @@ async function start(tenancy: BillingTenancy, settings = {}) {
       return rows.map(({ payments }) => payments).join()
     },
     // A loaded machine can make the service shed load.
-    deliver: async (id: string, customer: string, secret = SIMULATED_WEBHOOK_SECRET) =>
-      eventually(async () => {
+    async deliver(id: string, customer: string, secret = SIMULATED_WEBHOOK_SECRET) {
+      const texts: string[] = []
+      const status = await eventually(async () => {
         const body = JSON.stringify({ customer })
         const headers = signWebhook('standard', { id, body, secret })
         const response = await fetch(`${running.origin}/paid`, { method: 'POST', headers, body })
-        assert.doesNotMatch(await response.text(), /Error: secret/)
+        texts.push(await response.text())
         return response.status <= 500 && response.status
-      }),
+      })
+      assert.doesNotMatch(texts.join(), /Error: secret/)
+      return status
+    },
     async [Symbol.asyncDispose]() {
       await Promise.all([running.drain(), db.close()])
     },

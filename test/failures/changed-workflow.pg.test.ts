@@ -9,7 +9,6 @@ import {
   database,
   decisions,
   defaults,
-  eventually,
   log,
   type Steps,
   trips,
@@ -43,11 +42,11 @@ test('without the check, the release replaces the old one, and a paid order is n
   await using rig = await openWaiting()
 
   const next = await rig.addInstance([renamed])
-  await rig.firstInstance.drain()
+  await rig.stop()
   await rig.deliver('approved', 't1', next)
 
   const parkedAgain = `select from hf.job where status = 'parked' and commits > 1`
-  await eventually(async () => (await rig.trips.query(parkedAgain)).rowCount === 1)
+  await rig.time.advanceUntil(async () => (await rig.trips.query(parkedAgain)).rowCount === 1)
   assert.deepEqual(await rig.lines('trips'), ['charged'])
 })
 
@@ -65,7 +64,7 @@ test('a release that guards the change with `since` starts, and does not charge 
   await using rig = await openWaiting()
 
   const next = await rig.addInstance([guarded])
-  await rig.firstInstance.drain()
+  await rig.stop()
   await rig.deliver('approved', 't1', next)
 
   await rig.until(guarded, 't1')

@@ -29,7 +29,7 @@ async function countParts({
   })
   await using rig = await JobRig.open(postgres, { jobs: [encode] }, 2)
   const id = await rig.enqueue(encode, '')
-  await crash.reached
+  await rig.time.advanceThrough(crash.reached)
   await rig.loseLeases()
   await rig.until(encode, id)
   crash.open()

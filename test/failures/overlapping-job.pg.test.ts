@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { database, defaults, eventually, Gate, log, JobRig, media } from '../features/jobs/rig.ts'
+import { database, defaults, Gate, log, JobRig, media } from '../features/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 /** The first attempt stalls until a second one has completed the job, and then writes. */
@@ -20,11 +20,11 @@ async function countPayouts({ isFenced }: { readonly isFenced: boolean }): Promi
   })
   await using rig: JobRig = await JobRig.open(postgres, { jobs: [pay] }, 2)
   const id = await rig.enqueue(pay, '')
-  await stall.reached
+  await rig.time.advanceThrough(stall.reached)
   await rig.loseLeases()
   await rig.until(pay, id)
   stall.open()
-  await eventually(() => rig.count('lease-lost') === 1)
+  await rig.time.advanceUntil(() => rig.count('lease-lost') === 1)
   return (await rig.lines()).length
 }
 
@@ -42,7 +42,7 @@ test('the lease of a job that is only slow keeps being renewed', async () => {
   await using rig = await JobRig.open(postgres, { jobs: [slow] }, 2)
   const id = await rig.enqueue(slow, '')
   const renewed = `select from hf.job where wake_at > started_at + interval '19 seconds'`
-  await eventually(async () => (await rig.db.query(renewed)).rowCount === 1)
+  await rig.time.advanceUntil(async () => (await rig.db.query(renewed)).rowCount === 1)
   stall.open()
   await rig.until(slow, id)
   assert.equal(rig.count('started'), 1)

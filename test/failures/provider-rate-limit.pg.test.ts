@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { database, defaults, entries, eventually, JobRig, media } from '../features/jobs/rig.ts'
+import { database, defaults, entries, JobRig, media } from '../features/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 const LIMIT = { max: 10, per: '1s' } as const
@@ -15,11 +15,11 @@ async function measurePeak(options: { readonly rate?: typeof LIMIT }): Promise<n
   const send = job(media, database, {
     ...defaults,
     ...options,
-    run: () => void times.push(performance.now()),
+    run: (): void => void times.push(rig.time.nowMs),
   })
-  await using rig = await JobRig.open(postgres, { jobs: [send] }, 3)
+  await using rig: JobRig = await JobRig.open(postgres, { jobs: [send] }, 3)
   await rig.outside().enqueueMany(send, entries(35))
-  await eventually(() => rig.count('completed') === 35)
+  await rig.time.advanceUntil(() => rig.count('completed') === 35)
   return Math.max(
     ...times.map((from) => times.filter((ms) => ms >= from && ms < from + 1_000).length),
   )

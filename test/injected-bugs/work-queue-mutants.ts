@@ -17,8 +17,8 @@ const rule = (test: string): Mutant['killedBy'] => ({
 export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M90',
-    description: 'a claim waits for a locked item instead of skipping it',
-    patches: [patch('claim-sql.ts', 'for no key update skip locked', 'for no key update')],
+    description: 'a claim fails at a locked item instead of skipping it',
+    patches: [patch('claim-sql.ts', 'for no key update skip locked', 'for no key update nowait')],
     killedBy: rule('a claim skips an item that another transaction has locked'),
   },
   {

@@ -7,7 +7,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
 import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
-import { eventually } from '../../features/workflows/rig.ts'
 import { postgres } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
 import { ManualNetwork, ManualWorld } from '../../support/manual-world.ts'
@@ -15,6 +14,7 @@ import type { Driver } from './driver.ts'
 import { KINDS } from './kinds.ts'
 import type { ModelLimits } from './model.ts'
 import { assertCovered, countTurns, log, range, readLog, startHost, tenant } from './rig.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const BATCHES = byLevel({ push: 20, full: 200 })
 const WORKERS = 3
@@ -100,24 +100,18 @@ for (const kind of KINDS)
           service,
           { world, connections: { ...pool, listen, close: async () => {} } },
           telemetry,
+          { worker: { leaseMs: 300_000 } },
         )
         hosts.defer(() => host.drain())
       }
 
       const produced = Promise.all(range(4).map((seed) => produce(db, kind, seed)))
-      while (await Promise.race([produced.then(() => false), delay(20, true)]))
+      const isDone = async (): Promise<boolean> =>
+        (await db.query(`select from hf.${kind.table} where expires_at is null`)).rowCount === 0 &&
+        (await countTurns(db, kind.table)) === 0
+      const done = produced.then(() => eventually(isDone))
+      while (await Promise.race([done.then(() => false), delay(50, true)]))
         await assertCovered(db, kind.table)
-      for (let left = Infinity; left > 0;) {
-        const before = left
-        left = await eventually(async () => {
-          await assertCovered(db, kind.table)
-          const { rowCount } = await db.query(
-            `select from hf.${kind.table} where expires_at is null`,
-          )
-          return rowCount < before && rowCount
-        })
-      }
-      await eventually(async () => (await countTurns(db, kind.table)) === 0)
 
       const items = (await produced).flat()
       const { rows } = await db.query<{ id: string }>(

@@ -6,13 +6,24 @@
  */
 import assert from 'node:assert/strict'
 import type { World } from '../../../packages/holdfast/src/base/world/index.ts'
-import type { Connection, ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
+import type {
+  Connection,
+  ConnectionPool,
+  Statement,
+} from '../../../packages/holdfast/src/db/index.ts'
 import { ManualWorld, settle } from '../../support/manual-world.ts'
 
-const START_MS = 1_700_000_000_000
+/** The time at which every clock starts. */
+export const START_MS = 1_700_000_000_000
 
 /** More round trips than this at one moment are a busy loop. */
 const ROUND_TRIPS_MAX = 10_000
+
+/** `advanceUntil` fails after this much virtual time. */
+const WAIT_MS_MAX = 120_000
+
+/** The server measures its timeouts in real time, so only the timers of a process may end a transaction. */
+const SERVER_TIMEOUT_MS = 300_000
 
 const atMicros = (micros: string): string =>
   `to_timestamp(${START_MS / 1_000}) + ${micros} * interval '1 microsecond'`
@@ -25,7 +36,23 @@ const SETUP = `create schema virtual; create sequence virtual.micros; perform ne
   create function virtual.clock_timestamp() returns timestamptz language plpgsql as $$ begin return ${atMicros(`nextval('virtual.micros')`)}; end $$`
 
 const rewrite = (text: string): string =>
-  text.replaceAll(/\b(?:now|clock_timestamp)\(\)/g, 'virtual.$&')
+  text
+    .replaceAll(/\b(?:now|clock_timestamp)\(\)/g, 'virtual.$&')
+    .replaceAll(
+      /(?<=set local (?:statement|idle_in_transaction_session)_timeout = )\d+/g,
+      `${SERVER_TIMEOUT_MS}`,
+    )
+
+const rewriteStatement = (statement: Statement): Statement => ({
+  ...statement,
+  text: rewrite(statement.text),
+  abandonedAfterMs: statement.abandonedAfterMs && SERVER_TIMEOUT_MS,
+})
+
+/** Returns a URL with which a client outside of any `VirtualProcess`, such as the CLI, reads the database's virtual clock. */
+export function withVirtualClock(url: string): string {
+  return `${url}?options=${encodeURIComponent('-c search_path=public,virtual,pg_catalog')}`
+}
 
 /** What one process sees. */
 export interface VirtualProcess {
@@ -138,6 +165,31 @@ export class VirtualTime {
     }
   }
 
+  /** Advances from timer to timer until `find` returns something other than `undefined` or false. */
+  async advanceUntil<T>(
+    find: () => Promise<T | undefined | false> | T | undefined | false,
+  ): Promise<T> {
+    const limitMs = this.nowMs + WAIT_MS_MAX
+    await this.settle()
+    while (this.nowMs < limitMs) {
+      const found = await find()
+      if (found !== undefined && found !== false) return found
+      const delaysMs = [...this.#timers]
+        .filter(({ process }) => !process.isFrozen)
+        .map(({ atMs }) => atMs - this.nowMs)
+      await this.advance(Math.max(1, Math.min(1_000, ...delaysMs)))
+    }
+    return assert.fail(`This did not happen within two virtual minutes: ${String(find)}`)
+  }
+
+  /** Advances until `work`, which may need timers, has ended, and returns its result. */
+  async advanceThrough<T>(work: Promise<T>): Promise<T> {
+    let hasEnded = false
+    void Promise.allSettled([work]).then(() => (hasEnded = true))
+    await this.advanceUntil(() => hasEnded)
+    return work
+  }
+
   async #script(text: string): Promise<void> {
     for (const pool of this.#pools) {
       const connection = await pool.acquire(60_000)
@@ -162,7 +214,7 @@ export class VirtualTime {
       runPipelined:
         runPipelined &&
         ((statements, results) => {
-          const rewritten = statements.map((each) => ({ ...each, text: rewrite(each.text) }))
+          const rewritten = statements.map(rewriteStatement)
           const text = statements.map((each) => each.text).join('\n')
           return send(text, () => runPipelined(rewritten, results))
         }),

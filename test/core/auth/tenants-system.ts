@@ -35,8 +35,8 @@ import {
   nodeRandom,
   nodeTimers,
 } from '../../../packages/holdfast/src/base/world/index.ts'
-import { eventually } from '../../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const User = z.object({ id: z.string(), tenant: z.string().optional() })
 const Order = z.object({ id: z.string() })

@@ -8,10 +8,10 @@ import {
   qualifyId,
   unqualifyId,
 } from '../../../packages/holdfast/src/execution/auth/index.ts'
-import { eventually } from '../../features/workflows/rig.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { order, startTenants } from './tenants-system.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { eventually } from '../../support/eventually.ts'
 
 type Shop = Awaited<ReturnType<typeof startTenants>>
 

@@ -13,10 +13,10 @@ import {
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { installTool } from '../../../tools/test/install-servers.ts'
-import { eventually } from '../../features/workflows/rig.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
@@ -163,7 +163,7 @@ test('a worker listens on DATABASE_LISTEN_URL, or reports why it cannot and keep
   ] as const) {
     await using own = new CleanupStack()
     const { runOne, errors } = await openWorker(own, url, listenUrl)
-    const report = await eventually(() => errors[0])
+    const report = await eventually(() => errors[0] ?? false)
     assert.match(report, /DATABASE_LISTEN_URL cannot be used/)
     assert.match(report, reason)
     assert.doesNotMatch(report, /secret/)

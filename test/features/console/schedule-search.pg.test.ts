@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { eventually } from '../jobs/rig.ts'
 import { openStoredWork } from './stored-work.ts'
+import { eventually } from '../../support/eventually.ts'
 
 test("a tenant's failing schedule is found among thousands, with its job", async (t) => {
   const { start, operate, database } = await openStoredWork(t, 'report')

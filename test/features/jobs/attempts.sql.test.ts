@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { job } from 'holdfast'
 import { z } from 'zod'
 import { engines } from '../../support/databases.ts'
-import { database, defaults, eventually, Gate, JobRig, log, media } from './rig.ts'
+import { database, defaults, Gate, JobRig, log, media } from './rig.ts'
 
 for (const engine of engines) {
   suite(`attempts of jobs on ${engine.name}`, () => {
@@ -96,7 +96,7 @@ for (const engine of engines) {
         })
         await using rig: JobRig = await JobRig.open(engine, { jobs: [encode] })
         await rig.enqueue(encode, '')
-        await eventually(() => errors.length > 0)
+        await rig.time.advanceUntil(() => errors.length > 0)
         assert.partialDeepStrictEqual({ ...Object(errors[0]) }, { code: 'HF_JOB_INTERRUPTED' })
         assert.deepEqual(await rig.lines(), ['before'])
       })
@@ -115,9 +115,11 @@ for (const engine of engines) {
       })
       await using rig = await JobRig.open(engine, { jobs: [encode] })
       const id = await rig.enqueue(encode, '')
-      await eventually(async () => (await rig.outside().get(encode, id))?.progress?.done === 1)
+      await rig.time.advanceUntil(
+        async () => (await rig.outside().get(encode, id))?.progress?.done === 1,
+      )
       assert.equal(await rig.handle(({ jobs }) => jobs.cancel(encode, id)), 'canceled')
-      await gate.reached
+      await rig.time.advanceThrough(gate.reached)
       await rig.until(encode, id, 'running')
       gate.open()
       await rig.until(encode, id, 'canceled')

@@ -7,7 +7,7 @@ import { job } from 'holdfast'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { engines } from '../../support/databases.ts'
-import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
+import { database, defaults, JobRig, log, media } from './rig.ts'
 
 for (const engine of engines) {
   suite(`jobs with other features on ${engine.name}`, () => {
@@ -33,9 +33,31 @@ for (const engine of engines) {
       })
       await using rig = await JobRig.open(engine, { jobs: [encode], db })
       await rig.enqueue(encode, 'a')
-      await eventually(() => rig.count('completed') > 0)
+      await rig.time.advanceUntil(() => rig.count('completed') > 0)
       assert.deepEqual([runs, await rig.lines()], [1, ['1 extended']])
     })
+
+    if (engine.isConcurrent)
+      test('a serializable transaction outlasts a heartbeat', async () => {
+        let runs = 0
+        const encode = job(media, database, {
+          ...defaults,
+          run: ({ complete, progress }) =>
+            complete(
+              async ({ tx }): Promise<void> => {
+                runs += 1
+                await log(tx, 'done')
+                progress({ done: runs })
+                await rig.time.sleep(1_300)
+              },
+              { timeout: '30s' },
+            ),
+        })
+        const db = { ...database, isolation: 'serializable' } as const
+        await using rig: JobRig = await JobRig.open(engine, { jobs: [encode], db })
+        await rig.until(encode, await rig.enqueue(encode, ''))
+        assert.equal(runs, 1)
+      })
 
     test('an old release that passes over a job uses up neither its rate nor its key', async () => {
       const options = {
@@ -48,11 +70,11 @@ for (const engine of engines) {
       await using rig = await JobRig.open(engine, { jobs: [job(media, database, options)] })
       await rig.outside().enqueue(newer, 'old', { uniqueKey: 'k' })
       const passed = `select from hf.job_key_turn where name = 'encode@2'`
-      await eventually(async () => (await rig.db.query(passed)).rowCount > 0)
+      await rig.time.advanceUntil(async () => (await rig.db.query(passed)).rowCount > 0)
       await rig.stop()
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, false)
       await rig.addInstance({ jobs: [newer] })
-      await eventually(() => rig.count('completed') > 0)
+      await rig.time.advanceUntil(() => rig.count('completed') > 0)
     })
 
     test("a change from 'ignore' to 'replace' loses no input", async () => {
@@ -60,7 +82,7 @@ for (const engine of engines) {
       const newer = job(media, database, { ...defaults, onDuplicate: 'replace', run() {} })
       await using rig = await JobRig.open(engine, { jobs: [older] })
       await rig.outside().enqueue(older, 'old', { uniqueKey: 'k' })
-      await eventually(() => rig.count('postponed') > 0)
+      await rig.time.advanceUntil(() => rig.count('postponed') > 0)
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, true)
     })
 
@@ -121,7 +143,7 @@ for (const engine of engines) {
       })
       await using rig = await JobRig.open(engine, { jobs: [encode] })
       await rig.enqueue(encode, 'a')
-      await eventually(() => rig.count('completed') > 0)
+      await rig.time.advanceUntil(() => rig.count('completed') > 0)
     })
   })
 }

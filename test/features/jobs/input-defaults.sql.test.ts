@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { job } from 'holdfast'
 import { z } from 'zod'
 import { engines } from '../../support/databases.ts'
-import { eventually, JobRig } from './rig.ts'
+import { JobRig } from './rig.ts'
 
 for (const engine of engines)
   test(`the key, each attempt and onFailed get the same random default, on ${engine.name}`, async () => {
@@ -28,7 +28,7 @@ for (const engine of engines)
     await using rig = await JobRig.open(engine, { jobs: [charge] })
 
     await rig.enqueue(charge, {})
-    await eventually(async () => seen.length === 4)
+    await rig.time.advanceUntil(async () => seen.length === 4)
 
     assert.equal(new Set(seen).size, 1)
   })

@@ -10,7 +10,7 @@ import { measureQueues } from '../../../packages/holdfast/src/execution/work/ind
 import { createRecorder, readGauges } from '../../../packages/holdfast/src/host/metrics/index.ts'
 import { engines } from '../../support/databases.ts'
 import { runOnHost } from '../../support/operations.ts'
-import { database, defaults, eventually, JobRig, media } from './rig.ts'
+import { database, defaults, JobRig, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const encode = job(media, database, { ...defaults, run: ({ fail }) => fail('no codec') })
@@ -93,7 +93,7 @@ for (const engine of engines) {
     await using rig = await JobRig.open(engine, { jobs: [send] })
     for (const each of ['fails', 'postpones', 'commits', 'recovers', 'waits'])
       await rig.enqueue(send, each, each)
-    await eventually(
+    await rig.time.advanceUntil(
       async () =>
         (await rig.db.query('select from hf.job where retrying_since is not null')).rowCount === 5,
     )
@@ -103,7 +103,9 @@ for (const engine of engines) {
     await rig.db.query(
       `update hf.job set wake_at = now() where status = 'scheduled' and account <> 'waits'`,
     )
-    await eventually(async () => rig.count('started') === 8 && (await listStuck(rig)).length >= 3)
+    await rig.time.advanceUntil(
+      async () => rig.count('started') === 8 && (await listStuck(rig)).length >= 3,
+    )
 
     const stuck = await listStuck(rig)
     const [counts] = await measureQueues(rig.db, 'job', [send], 60_000)
@@ -131,9 +133,9 @@ for (const engine of engines) {
     const retry = () =>
       runOnHost(hostOf(rig), 'jobs.retry', { name: 'encode', all: true, tenant: 'ann' })
     await Promise.all(['ann', 'bob'].map(enqueue))
-    await eventually(() => rig.count('retrying') === 2)
+    await rig.time.advanceUntil(() => rig.count('retrying') === 2)
     await rig.db.query(AGE_SETBACKS)
-    await eventually(async () => (await listStuck(rig)).length === 2)
+    await rig.time.advanceUntil(async () => (await listStuck(rig)).length === 2)
     await enqueue('ann')
 
     assert.partialDeepStrictEqual(await listStuck(rig), [
@@ -149,13 +151,13 @@ for (const engine of engines) {
     )
 
     assert.equal((await retry()).count, 1)
-    await eventually(
+    await rig.time.advanceUntil(
       async () =>
         (await rig.db.query('select from hf.job_breaker where failures = 2')).rowCount === 1,
     )
     isDown = false
     await retry()
-    await eventually(() => rig.count('completed') === 2)
+    await rig.time.advanceUntil(() => rig.count('completed') === 2)
     assert.equal(rig.count('retrying'), 3)
     assert.deepEqual(
       (await listStuck(rig)).map(({ account }) => account),
@@ -175,7 +177,7 @@ for (const engine of engines) {
   test(`a failed job appears in the metrics, on ${engine.name}`, async () => {
     await using rig = await JobRig.open(engine, { jobs: [encode] })
     await rig.enqueue(encode, 'a')
-    await eventually(() => rig.count('failed') === 1)
+    await rig.time.advanceUntil(() => rig.count('failed') === 1)
     const recorded: string[] = []
     const record = createRecorder(studio, studio.services, {
       create:
@@ -193,7 +195,7 @@ for (const engine of engines) {
       'jobWait',
       'started',
     ])
-    await eventually(async () => {
+    await rig.time.advanceUntil(async () => {
       const gauges = readGauges(
         studio,
         await Promise.all(rig.hosts.map((host) => host.inspect())),

@@ -1,5 +1,5 @@
 /**
- * Instances of one service, `media`, that run the jobs under test in real time on a real database.
+ * Instances of one service, `media`, that run the jobs under test in virtual time on a real database.
  */
 import assert from 'node:assert/strict'
 import {
@@ -17,11 +17,7 @@ import {
 } from 'holdfast'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+import { nodeRandom } from '../../../packages/holdfast/src/base/world/index.ts'
 import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
 import { executeTransaction } from '../../../packages/holdfast/src/execution/index.ts'
 import { serviceContextOf, type ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
@@ -33,17 +29,20 @@ import {
   type TelemetryEvent,
 } from '../../../packages/holdfast/src/telemetry/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { ManualNetwork } from '../../support/manual-world.ts'
-import { database, eventually, type InstanceOptions } from '../workflows/rig.ts'
+import { database, type InstanceOptions } from '../workflows/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { START_MS, VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 
-export { database, eventually, Gate, log } from '../workflows/rig.ts'
+export { database, Gate, log } from '../workflows/rig.ts'
 
 export const media = contract(
   'media',
   {},
   { principal: z.object({ id: z.string(), tenant: z.string().optional() }) },
 )
+
+/** The year of the virtual clock. */
+export const YEAR = new Date(START_MS).getUTCFullYear()
 
 /** Options that most jobs in the tests share. */
 export const defaults = { name: 'encode', input: z.string(), retry: { maxDelay: '10ms' } } as const
@@ -65,31 +64,30 @@ export class JobRig implements AsyncDisposable {
   readonly hosts: ServiceHost[] = []
   readonly db: Database
   readonly pool: FreshDatabase
-  readonly #world = {
-    clock: nodeClock,
-    timers: nodeTimers,
-    random: nodeRandom,
-    network: new ManualNetwork(),
-  }
+  readonly time: VirtualTime
 
   private constructor(pool: FreshDatabase) {
     this.pool = pool
-    this.db = openDatabase(pool, this.#world)
+    this.time = new VirtualTime(pool)
+    const { connections, world } = this.time.createProcess()
+    this.db = openDatabase(connections, world)
   }
 
   static async open(engine: DatabaseEngine, release: Release, instances = 1): Promise<JobRig> {
     const rig = new JobRig(await engine.fresh())
+    await rig.time.install()
     while (rig.hosts.length < instances) await rig.addInstance(release)
     return rig
   }
 
   async addInstance({ db = database, wrap = (each) => each, ...work }: Release): Promise<void> {
     const declared = service(media, db, { ...work, handlers: {} })
-    const acquire = async (ms: number) => wrap(await this.pool.acquire(ms))
+    const { connections, world } = this.time.createProcess()
+    const acquire = async (ms: number) => wrap(await connections.acquire(ms))
     const host = assembleHost({
       service: declared,
       system: system('studio', { services: [declared] }),
-      world: this.#world,
+      world,
       connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
       shutdownGraceMs: 3_000,
@@ -101,7 +99,7 @@ export class JobRig implements AsyncDisposable {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.hosts.splice(0).map((host) => host.drain()))
+    await this.time.advanceThrough(Promise.all(this.hosts.splice(0).map((host) => host.drain())))
   }
 
   /** Runs a handler's transaction in the first instance. */
@@ -131,13 +129,15 @@ export class JobRig implements AsyncDisposable {
     status: JobStatus = 'completed',
     tenant?: string,
   ): Promise<JobSnapshot<Result>> {
-    return eventually(async () => {
-      const found = await this.outside(tenant).get(job, id)
-      return found?.status === status && found
-    }).catch((cause: unknown) => {
-      console.error(this.telemetry.slice(-3))
-      throw cause
-    })
+    return this.time
+      .advanceUntil(async () => {
+        const found = await this.outside(tenant).get(job, id)
+        return found?.status === status && found
+      })
+      .catch((cause: unknown) => {
+        console.error(this.telemetry.slice(-3))
+        throw cause
+      })
   }
 
   /** Gives every running job to a process that has died, and lets its lease expire. */

@@ -12,10 +12,9 @@ import { assignBuckets } from '../../../packages/holdfast/src/features/sharding/
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines } from '../../support/databases.ts'
 import { operate } from '../schedules/operate.ts'
-import { database, defaults, eventually, JobRig, log, media } from './rig.ts'
+import { database, defaults, JobRig, log, media, YEAR } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
-const YEAR = new Date().getUTCFullYear()
 const yearly = { cron: '@yearly', input: 'a' }
 
 const remind = job(media, database, {
@@ -29,12 +28,12 @@ const remind = job(media, database, {
 /** Makes several slots of every schedule due, and waits until they have been handled. */
 async function miss(rig: JobRig): Promise<void> {
   await rig.db.query(`update hf.job_schedule set slot_at = '2020-01-01Z', next_at = '2020-01-01Z'`)
-  await settle(rig)
+  await runDueSlots(rig)
 }
 
-async function settle({ db }: JobRig): Promise<void> {
+async function runDueSlots({ db, time }: JobRig): Promise<void> {
   const pending = `select from hf.job_schedule where next_at <= now() union all select from hf.job where status in ('ready', 'running')`
-  await eventually(async () => (await db.query(pending)).rows.length === 0)
+  await time.advanceUntil(async () => (await db.query(pending)).rows.length === 0)
 }
 
 const { name } = remind
@@ -75,7 +74,7 @@ for (const engine of engines) {
       for (const count of [1, 2]) {
         await rig.db.query('update hf.job_schedule set last_slot_at = null')
         await miss(rig)
-        await eventually(() => rig.count('completed') === count)
+        await rig.time.advanceUntil(() => rig.count('completed') === count)
       }
       assert.deepEqual(
         seen.map((id) => seen.indexOf(id)),
@@ -95,7 +94,7 @@ for (const engine of engines) {
       for (const count of [1, 2]) {
         await rig.db.query('update hf.job_schedule set last_slot_at = null')
         await miss(rig)
-        await eventually(() => rig.count('parked') === count)
+        await rig.time.advanceUntil(() => rig.count('parked') === count)
       }
     })
 
@@ -161,7 +160,7 @@ for (const engine of engines) {
         from: '2010-01-01T00:00Z',
         to: '2011-01-01T00:00Z',
       })
-      await settle(rig)
+      await runDueSlots(rig)
       assert.deepEqual((await rig.lines()).toSorted(), [
         'one a 2010',
         'one a 2011',

@@ -5,12 +5,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { schedule, service, withPrepare } from 'holdfast'
 import type { ScheduleOptions } from '../../../packages/holdfast/src/model/index.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
-import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/index.ts'
 import {
   selectUnsettled,
   storeDeclared,
@@ -19,11 +14,11 @@ import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { runCli } from '../../support/command-line.ts'
 import { engines, postgres } from '../../support/databases.ts'
-import { database, eventually, JobRig, log, media, type Release } from '../jobs/rig.ts'
+import { database, JobRig, log, media, type Release, YEAR } from '../jobs/rig.ts'
 import { yearly } from './jobs/system.ts'
 import { operate } from './operate.ts'
+import { withVirtualClock } from '../../conformance/work-queue/virtual-time.ts'
 
-const YEAR = new Date().getUTCFullYear()
 const tick = { name: 'tick' }
 
 /** The schedule's options, and code that runs in each of its phases. */
@@ -65,13 +60,13 @@ const hang: Options['prepare'] = ({ signal }) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve))
 const status = async (rig: JobRig) => (await operate(rig, 'schedules.list'))[0] ?? assert.fail()
 const until = (rig: JobRig, wanted: string) =>
-  eventually(async () => (await status(rig)).status === wanted)
+  rig.time.advanceUntil(async () => (await status(rig)).status === wanted)
 const untilCount = (rig: JobRig, change: Parameters<JobRig['count']>[0], count = 1) =>
-  eventually(async () => rig.count(change) >= count)
+  rig.time.advanceUntil(async () => rig.count(change) >= count)
 
 /** Makes the last `count` slots due, as after an outage. */
 async function miss(rig: JobRig, count = 1): Promise<void> {
-  await eventually(async () =>
+  await rig.time.advanceUntil(async () =>
     (await operate(rig, 'schedules.list')).every((each) => each.status !== 'new'),
   )
   await rig.db.query(
@@ -82,14 +77,14 @@ async function miss(rig: JobRig, count = 1): Promise<void> {
 for (const engine of engines) {
   suite(`declared schedules on ${engine.name}`, () => {
     test('competing instances commit each missed slot once, in order, up to the limit', async () => {
-      await using rig = await JobRig.open(engine, release({ missed: 'all', maxCatchUp: 30 }), 4)
+      await using rig = await JobRig.open(engine, release({ missed: 'all', maxCatchUp: 8 }), 3)
 
-      await miss(rig, 40)
-      await untilCount(rig, 'completed', 30)
+      await miss(rig, 12)
+      await untilCount(rig, 'completed', 8)
 
       assert.deepEqual(
         await rig.lines(),
-        Array.from({ length: 30 }, (_, index) => `only ${29 - index}`),
+        Array.from({ length: 8 }, (_, index) => `only ${7 - index}`),
       )
       assert.equal(rig.telemetry.filter(({ type }) => type === 'schedule.skipped').length, 1)
       assert.deepEqual(
@@ -242,10 +237,7 @@ for (const engine of engines) {
 
     test('D1: the old expression and zone stay in effect until no instance confirms them', async () => {
       await using rig = await JobRig.open(engine, {}, 0)
-      const db = openDatabase(
-        { exclusive: false, acquire: (ms) => rig.pool.acquire(ms), close: async () => {} },
-        { clock: nodeClock, timers: nodeTimers, random: nodeRandom },
-      )
+      const { db } = rig
       await migrate(db, [], ALL_FEATURES)
       const [old, next] = [jobsOf(), jobsOf({ timeZone: 'Asia/Kathmandu' })]
       /** Lets time pass, and returns the time of day of the next slot after one instance's step. */
@@ -279,7 +271,7 @@ for (const engine of engines) {
       await using rig = await JobRig.open(engine, {}, 0)
       const holdfast = (...args: readonly string[]) =>
         runCli(['schedules', ...args, 'test/features/schedules/jobs'], {
-          DATABASE_URL_JOBS: rig.pool.url ?? '',
+          DATABASE_URL_JOBS: withVirtualClock(rig.pool.url ?? ''),
         })
       await migrate(rig.db, await readMigrations(yearly.services[0] ?? assert.fail()), ALL_FEATURES)
       assert.match((await holdfast('run', 'tick')).errors, /no instance has started/)

@@ -20,16 +20,11 @@ import {
   system,
 } from '../../../packages/holdfast/src/model/index.ts'
 import { header } from '../../../packages/holdfast/src/rpc/index.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-  type WireResponse,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+import { type WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
 import { type DatabaseEngine, engines, type FreshDatabase } from '../../support/databases.ts'
-import { ManualNetwork } from '../../support/manual-world.ts'
-import { database, defaults, eventually, log } from './rig.ts'
+import { database, defaults, log } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 
 const principal = z.object({ id: z.string(), tenant: z.string() })
 const shop = contract('shop', {}, { principal })
@@ -105,29 +100,27 @@ function release({ hasNoMemo, hasPrincipal, key, isPivot, output, aborts }: Vari
 /** The two services, whose databases outlive their releases. */
 class Deployment implements AsyncDisposable {
   losesResponses = false
-  readonly #network = new ManualNetwork()
-  readonly #world = {
-    clock: nodeClock,
-    timers: nodeTimers,
-    random: nodeRandom,
-    network: this.#network,
-  }
+  readonly #time: VirtualTime
   readonly #pools: readonly [FreshDatabase, FreshDatabase]
   #hosts: ServiceHost[] = []
   #buy: Release['buy'] | undefined
 
   private constructor(pools: readonly [FreshDatabase, FreshDatabase]) {
     this.#pools = pools
+    this.#time = new VirtualTime(...pools)
   }
 
   static async open(engine: DatabaseEngine, variant: Variant): Promise<Deployment> {
     const deployment = new Deployment([await engine.fresh(), await engine.fresh()])
-    await deployment.#network.listen({ host: 'wallet', port: 1 }, async (request) => {
-      const { losesResponses } = deployment
-      const response = await deployment.#callee.handle(request)
-      if (losesResponses) throw new Error('the response was lost')
-      return response
-    })
+    await deployment.#time.install()
+    await deployment.#time
+      .createProcess()
+      .world.network.listen({ host: 'wallet', port: 1 }, async (request) => {
+        const { losesResponses } = deployment
+        const response = await deployment.#callee.handle(request)
+        if (losesResponses) throw new Error('the response was lost')
+        return response
+      })
     await deployment.deploy(variant)
     return deployment
   }
@@ -138,7 +131,7 @@ class Deployment implements AsyncDisposable {
   }
 
   get wallet(): ReturnType<typeof openDatabase> {
-    return openDatabase(this.#pools[0], this.#world)
+    return this.#open(0)
   }
 
   async deploy(variant: Variant): Promise<void> {
@@ -147,12 +140,16 @@ class Deployment implements AsyncDisposable {
     const { buy, services } = release(variant)
     this.#buy = buy
     for (const index of [0, 1] as const) {
-      const pool = this.#pools[index]
+      const { connections, world } = this.#time.createProcess(this.#pools[index])
       const host = assembleHost({
         service: services[index],
         system: system('store', { services }),
-        world: this.#world,
-        connections: { exclusive: false, acquire: (ms) => pool.acquire(ms), close: async () => {} },
+        world,
+        connections: {
+          exclusive: false,
+          acquire: (ms) => connections.acquire(ms),
+          close: async () => {},
+        },
         migrations: [{ number: 1, name: 'log', sql: 'create table log (n serial, line text)' }],
         resolve: (target) => `http://${target}:1`,
         onTelemetry: () => {},
@@ -167,20 +164,20 @@ class Deployment implements AsyncDisposable {
     const buy = this.#buy
     assert.ok(buy)
     await this.#workflows.start(buy, { id: '1' })
-    await eventually(async () => (await this.lines()).length > 0)
+    await this.#time.advanceUntil(async () => (await this.lines()).length > 0)
   }
 
   /** Waits until the run has recorded the success of its call. */
   async untilHeld(): Promise<void> {
     const text = `select from hf.job where checkpoint->'steps'->>0 = 'check'`
-    await eventually(async () => (await this.#shop.query(text)).rowCount === 1)
+    await this.#time.advanceUntil(async () => (await this.#shop.query(text)).rowCount === 1)
   }
 
   /** Waits until the run has finished or needs an operator. */
   async ending(): Promise<WorkflowSnapshot<unknown>> {
     const buy = this.#buy
     assert.ok(buy)
-    return eventually(async () => {
+    return this.#time.advanceUntil(async () => {
       const found = await this.#workflows.get(buy, '1')
       const hasEnded = found?.status === 'completed' || found?.status === 'compensated'
       return (hasEnded || found?.stuckReason?.includes('needs an operator') === true) && found
@@ -190,7 +187,9 @@ class Deployment implements AsyncDisposable {
   async untilStuck(): Promise<string> {
     const buy = this.#buy
     assert.ok(buy)
-    return eventually(async () => (await this.#workflows.get(buy, '1'))?.stuckReason ?? undefined)
+    return this.#time.advanceUntil(
+      async () => (await this.#workflows.get(buy, '1'))?.stuckReason ?? false,
+    )
   }
 
   /** Sends a request with the key `k` to `wallet`, as `shop`. */
@@ -216,15 +215,20 @@ class Deployment implements AsyncDisposable {
   }
 
   get #shop(): ReturnType<typeof openDatabase> {
-    return openDatabase(this.#pools[1], this.#world)
+    return this.#open(1)
   }
 
   get #workflows(): ReturnType<typeof holdfast.in>['workflows'] {
     return holdfast.in(this.#shop, { principal: { id: 'ann', tenant: 'acme' } }).workflows
   }
 
+  #open(index: 0 | 1): ReturnType<typeof openDatabase> {
+    const { connections, world } = this.#time.createProcess(this.#pools[index])
+    return openDatabase(connections, world)
+  }
+
   async #stop(): Promise<void> {
-    for (const host of this.#hosts.toReversed()) await host.drain()
+    for (const host of this.#hosts.toReversed()) await this.#time.advanceThrough(host.drain())
     this.#hosts = []
   }
 

@@ -16,7 +16,7 @@ import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
 import { defaults as jobDefaults, JobRig, media } from '../jobs/rig.ts'
-import { database, defaults, eventually, log, rooms, trips, WorkflowRig } from './rig.ts'
+import { database, defaults, log, rooms, trips, WorkflowRig } from './rig.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
@@ -31,7 +31,7 @@ const cancel = (rig: JobRig, flow: Workflow) =>
 
 /** Waits until a run has a status, or is `stuck`. */
 function until<Result>(rig: JobRig, flow: Workflow<never, Result>, status: string, id = 'a') {
-  return eventually(async () => {
+  return rig.time.advanceUntil(async () => {
     const found = await holdfast.in(rig.db).workflows.get(flow, id)
     return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
   })
@@ -83,7 +83,7 @@ function declareFamily(stepName: string) {
 
 async function startFamily(rig: JobRig, parent: Workflow<{ id: string }>): Promise<void> {
   await start(rig, parent)
-  await eventually(
+  await rig.time.advanceUntil(
     async () => (await holdfast.in(rig.db).workflows.get(parent, 'a'))?.steps[0] === 'linger',
   )
   await rig.stop()
@@ -170,7 +170,7 @@ for (const engine of engines) {
       })
       await using rig = await JobRig.open(engine, { workflows: [flow] })
       await start(rig, flow)
-      await eventually(() => seen.length > 0)
+      await rig.time.advanceUntil(() => seen.length > 0)
       await cancel(rig, flow)
       await until(rig, flow, 'compensated')
       assert.deepEqual(seen, ['started', 'stopped', 'undo second', 'undo first true'])
@@ -196,7 +196,7 @@ for (const engine of engines) {
       assert.match((await until(rig, flow, 'stuck')).stuckReason ?? '', /no response/)
       assert.equal(await cancel(rig, flow), 'pending')
       // The cancellation wakes the run, and an operator cannot retry it while a worker has it.
-      await eventually(() =>
+      await rig.time.advanceUntil(() =>
         retryRun(operatorStore(rig.db), { name: flow.name, id: 'a' }, { actor: 'test' }).catch(
           () => false,
         ),
@@ -264,10 +264,12 @@ for (const engine of engines) {
       using gate = rig.hold('confirm')
       await rig.start(flow, { id: 'a' })
       let reached: unknown
-      await rig.handle({
-        prepare: async (workflows) =>
-          (reached = await workflows.wait(flow, 'a', { step: 'confirm' })),
-      })
+      await rig.time.advanceThrough(
+        rig.handle({
+          prepare: async (workflows) =>
+            (reached = await workflows.wait(flow, 'a', { step: 'confirm' })),
+        }),
+      )
       assert.partialDeepStrictEqual(reached, { hasReachedStep: true, status: 'running' })
       const { rows } = await rig.trips.query(
         `select json_array_length(checkpoint->'entries') as entries from hf.job`,
@@ -306,7 +308,7 @@ for (const engine of engines) {
             ({ workflows }) => workflows.start(item, { id, note: `${tenant}` }),
             tenant,
           )
-      await eventually(async () => (await rig.lines()).length === 15)
+      await rig.time.advanceUntil(async () => (await rig.lines()).length === 15)
       for (const tenant of tenants) {
         const list = (options: object) =>
           rig.handle(({ workflows }) => workflows.list(item, options), tenant)
@@ -327,7 +329,7 @@ for (const engine of engines) {
       ]
       await using rig = await JobRig.open(engine, before)
       await start(rig, before.workflows[0])
-      await eventually(() => ran.length > 0)
+      await rig.time.advanceUntil(() => ran.length > 0)
       await rig.stop()
       await rig.addInstance(after)
       await until(rig, after.workflows[0], 'completed')
@@ -341,7 +343,7 @@ for (const engine of engines) {
       const [flow] = newer.workflows
       await using rig = await JobRig.open(engine, newer)
       await start(rig, flow)
-      await eventually(() => ran.length > 0)
+      await rig.time.advanceUntil(() => ran.length > 0)
       await rig.stop()
       isHeld = false
       await rig.addInstance(declareFanOut(1, ran, () => false))
@@ -410,7 +412,7 @@ for (const engine of engines) {
           `update hf.job_schedule set slot_at = '2020-01-01Z', next_at = now(), last_slot_at = null`,
         )
         await rig.addInstance(release)
-        await eventually(() => keys.length === 8)
+        await rig.time.advanceUntil(() => keys.length === 8)
         await rig.stop()
         return new Set(z.array(z.uuid()).parse(keys.splice(0)))
       }
@@ -463,9 +465,9 @@ if (engines.includes(postgres))
       },
     })
     await using rig = await JobRig.open(postgres, { workflows: [flow], jobs: [send] })
-    const startMs = performance.now()
     await start(rig, flow)
-    for (let seen = 0; seen < ITEMS;) seen = await eventually(() => ran.length > seen && ran.length)
+    for (let seen = 0; seen < ITEMS;)
+      seen = await rig.time.advanceUntil(() => ran.length > seen && ran.length)
 
     assert.deepEqual((await until(rig, flow, 'completed')).result, { completed: ITEMS, failed: 0 })
     assert.deepEqual([ran.length, new Set(ran).size], [ITEMS, ITEMS])
@@ -473,8 +475,6 @@ if (engines.includes(postgres))
       'select wakes, length(checkpoint::text) as bytes from hf.job where run_id is not null',
     )
     const { wakes, bytes } = rows[0] ?? assert.fail()
-    t.diagnostic(
-      `${Math.round(performance.now() - startMs)} ms, ${wakes} wakes, ${replays} replays, ${bytes} bytes`,
-    )
+    t.diagnostic(`${wakes} wakes, ${replays} replays, ${bytes} bytes`)
     assert.ok(wakes <= 20 && bytes < 1_000, `${wakes} wakes, ${bytes} bytes`)
   })

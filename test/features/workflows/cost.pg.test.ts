@@ -9,7 +9,7 @@ import { sqlTag } from '../../../packages/holdfast/src/db/index.ts'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
 import { recordRoundTrips, summarizeRoundTrip } from '../../support/round-trips.ts'
-import { database, defaults, eventually, log, rooms, undoable, WorkflowRig, trips } from './rig.ts'
+import { database, defaults, log, rooms, undoable, WorkflowRig, trips } from './rig.ts'
 
 const START = ['begin, insert hf.job', 'commit']
 
@@ -25,14 +25,14 @@ const isPeriodic = (text: string): boolean =>
 
 async function listRoundTrips(trip: Workflow<{ id: string }>): Promise<string[]> {
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
-  await rig.firstInstance.drain()
+  await rig.stop()
   const recorded = recordRoundTrips(connectPostgres({ url: rig.url ?? '', poolSize: 4 }))
   const instance = await rig.addInstance([trip], { pool: recorded.pool })
   recorded.take()
   await rig.start(trip, { id: 't1' }, instance)
-  await eventually(() => rig.count('completed') === 1)
+  await rig.time.advanceUntil(() => rig.count('completed') === 1)
   const sent = recorded.take()
-  await instance.drain()
+  await rig.stop(instance)
   await recorded.pool.close()
   return sent.filter((texts) => !texts.every(isPeriodic)).map(summarizeRoundTrip)
 }

@@ -9,7 +9,11 @@ import {
   workflow,
 } from '../../../packages/holdfast/src/model/index.ts'
 import { type DatabaseEngine, engines, postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, log, WorkflowRig, trips } from './rig.ts'
+import { database, defaults, log, WorkflowRig, trips } from './rig.ts'
+import { readLog } from '../../conformance/work-queue/rig.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startRealTimeWorker } from '../jobs/real-time-worker.ts'
+import { media } from '../jobs/rig.ts'
 
 const FAILING = 'select 1 / 0'
 const retry = { maxAttempts: 2, maxDelay: '10ms' } as const
@@ -29,7 +33,7 @@ async function assertFails(
   await using rig = await WorkflowRig.open(engine, trip)
   for (const id of ['awaited', 'deferred']) {
     await rig.start(trip, { id })
-    const failures = await eventually(async () => {
+    const failures = await rig.time.advanceUntil(async () => {
       const { entries, status, failure } = await rig.show(id)
       const found = (entries[0]?.undo ?? entries[0]?.step)?.setback
       if (status === 'failed') return failure?.message
@@ -75,14 +79,24 @@ for (const engine of engines) {
 
 if (engines.includes(postgres)) {
   test("a slow one counts as the step's timeout", async () => {
-    const trip = workflow(trips, database, {
+    const trip = workflow(media, database, {
       ...defaults,
       run: (w, { id }) =>
-        w.transaction('a', ({ tx }) => send(tx, id, 'select pg_sleep(5)'), {
+        w.transaction('a', ({ tx }) => send(tx, id, 'select pg_sleep(60)'), {
           retry,
           timeout: '300ms',
         }),
     })
-    await assertFails(postgres, trip, /gave up after attempt 2: HF_ATTEMPT_TIMEOUT/)
+    await using rig = await startRealTimeWorker({ workflows: [trip] })
+    const ids = ['awaited', 'deferred']
+    for (const id of ids) await rig.workflows.start(trip, { id })
+
+    for (const id of ids) {
+      const { message } = await eventually(
+        async () => (await rig.workflows.get(trip, id))?.failure ?? false,
+      )
+      assert.match(message, /gave up after attempt 2: HF_ATTEMPT_TIMEOUT/)
+    }
+    assert.deepEqual(await readLog(rig.db), [])
   })
 }

@@ -7,7 +7,7 @@ import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { problemReply } from '../../../packages/holdfast/src/rpc/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, defaults, eventually, rooms, WorkflowRig, trips } from './rig.ts'
+import { database, defaults, rooms, WorkflowRig, trips } from './rig.ts'
 
 const trip = workflow(trips, database, {
   ...defaults,
@@ -20,7 +20,7 @@ test('a denied step is reported after its first attempt, and is retried until it
   rig.intercept = async () => denial
 
   await rig.start(trip, { id: 't1' })
-  const error = await eventually(async () => (await rig.show('t1')).error ?? undefined)
+  const error = await rig.time.advanceUntil(async () => (await rig.show('t1')).error ?? undefined)
   rig.intercept = (_operation, send) => send()
 
   const { status, stuckReason } = await rig.until(trip, 't1')

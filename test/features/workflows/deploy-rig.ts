@@ -7,7 +7,7 @@ import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
-import { eventually } from './rig.ts'
+import { eventually } from '../../support/eventually.ts'
 
 /**
  * Declares a workflow with the steps in a text such as `a +b w`, where `+` adds a step with `since`, and `w` waits for

@@ -6,7 +6,7 @@ import { describe, test } from 'node:test'
 import { z } from 'zod'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, decisions, defaults, eventually, Gate, trips, WorkflowRig } from './rig.ts'
+import { database, decisions, defaults, Gate, trips, WorkflowRig } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const trip = workflow(trips, database, {
@@ -31,7 +31,7 @@ async function fill(rig: WorkflowRig): Promise<void> {
     select run, -n, type, version, payload from hf.workflow_event, generate_series(1, 999) as n`)
 }
 
-describe('events', { concurrency: 3 }, () => {
+describe('events', () => {
   test('an event without a tenant fails if every run has one, instead of reaching no run', async () => {
     const principal = z.object({ id: z.string(), tenant: z.string() })
     const owned = { ...trip, job: { ...trip.job, principal } }
@@ -187,11 +187,11 @@ describe('events', { concurrency: 3 }, () => {
       await rig.start(ending, { id })
       if (!id.includes('late')) await rig.deliver('rejected', id)
       await rig.deliver('approved', id)
-      await last.reached
+      await rig.time.advanceThrough(last.reached)
       if (id.includes('late')) await rig.deliver('rejected', id)
     }
 
-    await eventually(() => rig.count('event-left-over') === ids.length)
+    await rig.time.advanceUntil(() => rig.count('event-left-over') === ids.length)
     for (const each of rig.telemetry)
       if (each.type === 'workflow' && each.change === 'event-left-over') {
         assert.match(each.detail ?? '', /has taken: 1 'rejected'\./)

@@ -36,7 +36,7 @@ const storedIds = async (rig: WorkflowRig) =>
 
 const restrict = (tx: SqlExecutor) => tx.query('set local role pg_read_all_settings')
 
-describe('workflows in handlers', { concurrency: 4 }, () => {
+describe('workflows in handlers', () => {
   test('C1: a handler that throws or returns a business error starts no run', async () => {
     await using rig = await open()
     const thrown = await rig.handle({
@@ -98,18 +98,20 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     await using rig = await open()
     await rig.start(review, { id: 't1' })
     const seen: unknown[] = []
-    await rig.handle({
-      prepare: async (workflows) => {
-        seen.push(await workflows.wait(review, 'unknown'))
-        seen.push((await workflows.wait(review, 't1', { timeout: '20ms' }))?.status)
-        const [found] = await Promise.all([
-          workflows.wait(review, 't1'),
-          rig.deliver('approved', 't1'),
-        ])
-        seen.push(found?.status)
-      },
-      run: async ({ workflows }) => seen.push((await workflows.get(review, 't1'))?.result),
-    })
+    await rig.time.advanceThrough(
+      rig.handle({
+        prepare: async (workflows) => {
+          seen.push(await workflows.wait(review, 'unknown'))
+          seen.push((await workflows.wait(review, 't1', { timeout: '20ms' }))?.status)
+          const [found] = await Promise.all([
+            workflows.wait(review, 't1'),
+            rig.deliver('approved', 't1'),
+          ])
+          seen.push(found?.status)
+        },
+        run: async ({ workflows }) => seen.push((await workflows.get(review, 't1'))?.result),
+      }),
+    )
 
     assert.deepEqual(seen, [undefined, 'running', 'completed', 'approved'])
   })
@@ -186,13 +188,12 @@ describe('workflows in handlers', { concurrency: 4 }, () => {
     const ids = ['a', 'b', 'c', 'd', 'e', 'f']
     await rig.insert(counting, ...ids.slice(1).map((id) => ({ id })))
     await rig.start(counting, { id: 'a' }, instance)
-    await Promise.all(ids.map((id) => rig.until(counting, id)))
+    for (const id of ids) await rig.until(counting, id)
 
     assert.deepEqual((await rig.lines('trips')).toSorted(), ['0', '1', '2', '3', '4', '5'])
   })
 })
 
-// Starting PGlite blocks the event loop, so the statements of concurrent tests would time out.
 describe('workflows in the transactions of the application', () => {
   test('`holdfast.in` works in the transactions of every SQL library', async () => {
     await using rig = await open()

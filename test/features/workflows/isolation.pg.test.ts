@@ -3,14 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { nodeTimers, type Timers } from '../../../packages/holdfast/src/base/world/index.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,
   decisions,
   defaults,
-  eventually,
   Gate,
   log,
   rooms,
@@ -48,16 +46,16 @@ function holdCalls(rig: WorkflowRig): Disposable & { count: number; open: () => 
   return held
 }
 
-describe('a backlog of slow runs', { concurrency: 3 }, () => {
+describe('a backlog of slow runs', () => {
   test('delays no other workflow', async () => {
     const [declared, other] = [declare(), declare({ name: 'other' })]
     await using rig = await WorkflowRig.open(postgres, declared, other)
     using calls = holdCalls(rig)
     await rig.insert(declared, ...slowInputs(30))
-    await eventually(() => calls.count >= 20)
+    await rig.time.advanceUntil(() => calls.count >= 20)
 
     await rig.start(other, { id: 'quick' })
-    await eventually(() => rig.count('completed') > 0)
+    await rig.time.advanceUntil(() => rig.count('completed') > 0)
 
     assert.deepEqual([await rig.lines('trips'), calls.count], [['quick'], 20])
   })
@@ -69,37 +67,36 @@ describe('a backlog of slow runs', { concurrency: 3 }, () => {
     await rig.start(declared, { id: 'waits' })
     await rig.untilWaiting('waits', 'review')
     await rig.insert(declared, ...slowInputs(3))
-    await eventually(() => calls.count > 0)
+    await rig.time.advanceUntil(() => calls.count > 0)
 
     await rig.deliver('approved', 'waits')
     calls.open()
-    await eventually(() => rig.count('completed') === 4)
+    await rig.time.advanceUntil(() => rig.count('completed') === 4)
 
     assert.deepEqual(await rig.lines('trips'), ['slow0', 'waits', 'slow1', 'slow2'])
   })
 })
 
 /** Starts seven runs, of which six get a connection and keep it until `released` resolves. */
-async function startSeven(rig: WorkflowRig, released: Promise<void>, timers = nodeTimers) {
+async function startSeven(rig: WorkflowRig, released: Promise<void>) {
   const declared = workflow(trips, database, {
     ...defaults,
     retry: { maxAttempts: 1 },
     run: (w) => w.transaction('hold', () => released, { timeout: '60s' }),
   })
   await rig.insert(declared, ...slowInputs(7))
-  await rig.addInstance([declared], { world: { timers } })
+  await rig.addInstance([declared])
 }
 
 test('a transaction is delayed, and uses up no attempt, if it waits too long for a connection', async () => {
   await using rig = await WorkflowRig.openWithoutWorker(postgres)
   const { promise, resolve } = Promise.withResolvers<void>()
-  const timers: Timers = {
-    after: (ms, run) => nodeTimers.after(ms > 25_000 && ms <= 30_000 ? 10 : ms, run),
-  }
-  await startSeven(rig, promise, timers)
+  await startSeven(rig, promise)
 
-  await eventually(() => rig.count('step-delayed') + rig.count('compensated') > 0).finally(resolve)
-  await eventually(() => rig.count('completed') + rig.count('compensated') === 7)
+  await rig.time
+    .advanceUntil(() => rig.count('step-delayed') + rig.count('compensated') > 0)
+    .finally(resolve)
+  await rig.time.advanceUntil(() => rig.count('completed') + rig.count('compensated') === 7)
 
   assert.equal(rig.count('compensated'), 0)
 })
@@ -127,7 +124,7 @@ test('a run keeps its count of crashes when another branch fails, and loses it w
 
   for (const gate of [suspected, next]) {
     using _ = gate
-    await gate.reached
+    await rig.time.advanceThrough(gate.reached)
     counts.push(...(await rig.trips.query('select crashes from hf.job')).rows)
   }
 
@@ -147,7 +144,7 @@ test('an event ends a wait while another branch has a call in flight', async () 
   await using rig = await WorkflowRig.open(postgres, declared)
   using call = rig.hold('reserve')
   await rig.start(declared, { id: 't1' })
-  await call.reached
+  await rig.time.advanceThrough(call.reached)
 
   await rig.deliver('approved', 't1')
 

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { postgres } from '../../support/databases.ts'
 import { JobRig, media } from '../jobs/rig.ts'
-import { database, defaults, eventually } from './rig.ts'
+import { database, defaults } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const RETENTION_MS = 1_000
@@ -17,7 +17,7 @@ test('P10: a pivot is not repeated after a save that has outlasted its key', asy
     ...defaults,
     run: (w) => w.step('pay', send, { pivot: true, keyRetention: `${RETENTION_MS}ms` }),
   })
-  await using rig = await JobRig.open(postgres, {
+  await using rig: JobRig = await JobRig.open(postgres, {
     workflows: [flow],
     wrap: (connection) => ({
       script: (text) => connection.script(text),
@@ -25,7 +25,7 @@ test('P10: a pivot is not repeated after a save that has outlasted its key', asy
       async query(...statement) {
         const isRepetition =
           send.mock.callCount() > 0 && JSON.stringify(statement).includes('isInFlight')
-        if (isRepetition) await connection.script(`select pg_sleep(${RETENTION_MS / 1_000})`)
+        if (isRepetition) await rig.time.sleep(RETENTION_MS)
         return connection.query(...statement)
       },
     }),
@@ -33,7 +33,7 @@ test('P10: a pivot is not repeated after a save that has outlasted its key', asy
 
   await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
 
-  const reason = await eventually(
+  const reason = await rig.time.advanceUntil(
     async () => (await holdfast.in(rig.db).workflows.get(flow, 'a'))?.stuckReason,
   )
   assert.match(reason, /may no longer retain/)

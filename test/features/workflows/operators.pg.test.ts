@@ -13,7 +13,8 @@ import { on, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { runCli } from '../../support/command-line.ts'
 import { postgres } from '../../support/databases.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
-import { database, defaults, eventually, hotel, rooms, trips, WorkflowRig } from './rig.ts'
+import { database, defaults, hotel, rooms, trips, WorkflowRig } from './rig.ts'
+import { withVirtualClock } from '../../conformance/work-queue/virtual-time.ts'
 
 /** A step that cannot be compensated needs an operator after its first failure. */
 const options = { ...defaults, retry: { maxDuration: '1ms' } } as const
@@ -39,7 +40,7 @@ function loseRequests(rig: WorkflowRig, lost: string): void {
 const details = (rig: WorkflowRig, id = 't1') => showRun(rig.trips, { name: 'trip', id })
 
 async function untilStuck(rig: WorkflowRig, id = 't1'): Promise<void> {
-  await eventually(async () => (await details(rig, id)).stuckReason !== null)
+  await rig.time.advanceUntil(async () => (await details(rig, id)).stuckReason !== null)
 }
 
 async function show(rig: WorkflowRig, id = 't1'): Promise<string> {
@@ -65,11 +66,11 @@ function retry(rig: WorkflowRig, outcome?: Assumption['outcome'], result?: strin
 
 function cli(rig: WorkflowRig, ...args: string[]) {
   return runCli(['workflows', ...args, 'test/features/workflows/release'], {
-    DATABASE_URL_TRIPS: rig.url ?? '',
+    DATABASE_URL_TRIPS: withVirtualClock(rig.url ?? ''),
   })
 }
 
-describe('holdfast workflows', { concurrency: 3 }, () => {
+describe('holdfast workflows', () => {
   test('a compensation that always fails is listed, explained and retried', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     const id = 't\u001B[2J\nforged'
@@ -193,7 +194,7 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
       /^trips:trip {2}t1\n.*not in the service's `workflows`.*storedName: 'trip'`\nChecked 1 run/,
     )
     const doctor = await runCli(['doctor', '--json', 'test/features/workflows/release'], {
-      DATABASE_URL_TRIPS: rig.url ?? '',
+      DATABASE_URL_TRIPS: withVirtualClock(rig.url ?? ''),
     })
     // The release would start, and would leave the run alone.
     assert.match(doctor.out, /"check":"workflows",[^}]*"pass"/)
@@ -230,7 +231,7 @@ describe('holdfast workflows', { concurrency: 3 }, () => {
   })
 })
 
-describe('an operator', { concurrency: 4 }, () => {
+describe('an operator', () => {
   test('can record that a pivot with an unknown outcome failed', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     loseRequests(rig, 'charge')
@@ -315,19 +316,18 @@ describe('an operator', { concurrency: 4 }, () => {
   })
 })
 
-// It runs alone, because its command must finish within the deadline of the held call.
 test('abandon names the steps that may remain, and fences the worker', async () => {
   await using rig = await WorkflowRig.open(postgres, booking)
   using call = rig.hold('charge')
   await rig.start(booking, { id: 't1' })
-  await call.reached
+  await rig.time.advanceThrough(call.reached)
 
   const { code, out, errors } = await cli(rig, 'abandon', 'trip', 't1', '--reason=refunded by hand')
   assert.equal(code, 0, errors)
   call.open()
   const ended = `select from hf.job where run_id = 't1' and expires_at is not null`
-  await eventually(async () => (await rig.trips.query(ended)).rowCount === 1)
-  await eventually(async () => (await rig.lines('hotel')).length > 1)
+  await rig.time.advanceUntil(async () => (await rig.trips.query(ended)).rowCount === 1)
+  await rig.time.advanceUntil(async () => (await rig.lines('hotel')).length > 1)
 
   assert.match(out, /abandoned\n.*were not undone: reserve, charge/)
   assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])

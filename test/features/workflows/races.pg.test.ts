@@ -7,13 +7,12 @@ import { describe, test } from 'node:test'
 import type { Connection } from '../../../packages/holdfast/src/db/index.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,
   decisions,
   defaults,
-  eventually,
+  expireClaims,
   Gate,
   log,
   rooms,
@@ -21,6 +20,7 @@ import {
   undoable,
   WorkflowRig,
 } from './rig.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const booking = workflow(trips, database, {
   ...defaults,
@@ -81,19 +81,19 @@ async function openStoppingAtSave(gate: Gate, declared: ReturnType<typeof waitin
   return { rig, instance: await rig.addInstance([declared], { wrap }) }
 }
 
-describe('a stale worker', { concurrency: 4 }, () => {
+describe('a stale worker', () => {
   test('a call that a stale worker sends after the compensation has no effect', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     using call = rig.hold('reserve')
     await rig.start(booking, { id: 't1' })
-    await call.reached
+    await rig.time.advanceThrough(call.reached)
     await rig.cancel(booking, 't1')
-    await rig.expireClaims()
+    await expireClaims(rig.trips)
     await rig.addInstance([booking])
     assert.equal((await rig.until(booking, 't1')).status, 'compensated')
 
     call.open()
-    await rig.firstInstance.drain()
+    await rig.stop()
 
     assert.deepEqual(await rig.lines('hotel'), [])
     assert.equal(rig.count('lease-lost'), 1)
@@ -109,13 +109,13 @@ describe('a stale worker', { concurrency: 4 }, () => {
     }
     using release = rig.hold('release')
     await rig.start(booking, { id: 't1' })
-    await response.reached
+    await rig.time.advanceThrough(response.reached)
     await rig.cancel(booking, 't1')
-    await rig.expireClaims()
-    await release.reached
+    await expireClaims(rig.trips)
+    await rig.time.advanceThrough(release.reached)
 
     response.open()
-    await eventually(() => rig.count('lease-lost') === 1)
+    await rig.time.advanceUntil(() => rig.count('lease-lost') === 1)
     release.open()
 
     assert.equal((await rig.until(booking, 't1')).status, 'compensated')
@@ -140,13 +140,13 @@ describe('a stale worker', { concurrency: 4 }, () => {
     await using rig: WorkflowRig = await WorkflowRig.open(postgres, declared)
     using _ = gate
     await rig.start(declared, { id: 't1' })
-    await gate.reached
-    await rig.expireClaims()
+    await rig.time.advanceThrough(gate.reached)
+    await expireClaims(rig.trips)
     await rig.addInstance([declared])
     await rig.until(declared, 't1')
 
     gate.open()
-    await rig.firstInstance.drain()
+    await rig.stop()
 
     assert.deepEqual(await rig.lines('trips'), [])
     assert.equal((await rig.until(declared, 't1')).status, 'compensated')
@@ -158,18 +158,18 @@ describe('a stale worker', { concurrency: 4 }, () => {
     await using rig = await WorkflowRig.open(postgres, declared)
     using _ = gate
     await rig.start(declared, { id: 't1' })
-    await gate.reached
-    await rig.expireClaims()
+    await rig.time.advanceThrough(gate.reached)
+    await expireClaims(rig.trips)
     assert.equal((await rig.until(declared, 't1')).status, 'completed')
 
     gate.open()
-    await rig.firstInstance.drain()
+    await rig.stop()
 
     assert.deepEqual(await rig.lines('trips'), ['open', 'ship'])
   })
 })
 
-describe('an event', { concurrency: 4 }, () => {
+describe('an event', () => {
   test('S3: an event that arrives while the run is being suspended wakes it', async () => {
     const gate = new Gate()
     const declared = waiting('1h')
@@ -177,7 +177,7 @@ describe('an event', { concurrency: 4 }, () => {
     await using rig = opened.rig
     using _ = gate
     await rig.start(declared, { id: 't1' }, opened.instance)
-    await gate.reached
+    await rig.time.advanceThrough(gate.reached)
     assert.equal(await rig.deliver('approved', 't1', opened.instance), 204)
     gate.open()
 
@@ -196,7 +196,7 @@ describe('an event', { concurrency: 4 }, () => {
     })
     const instance = await rig.addInstance([declared], { wrap })
     await rig.start(declared, { id: 't1' }, instance)
-    await gate.reached
+    await rig.time.advanceThrough(gate.reached)
     await rig.deliver('approved', 't1', instance)
     // It has arrived in time, in a transaction that was slow to commit.
     await rig.trips.query(
@@ -229,7 +229,7 @@ describe('an event', { concurrency: 4 }, () => {
     const started = rig.handle({
       run: ({ workflows }) => workflows.start(declared, { id: 't1' }).then(() => commit.pass()),
     })
-    await commit.reached
+    await rig.time.advanceThrough(commit.reached)
     let hasResponded = false
     const delivery = rig.deliver('approved', 't1').finally(() => (hasResponded = true))
     await eventually(async () => hasResponded || (await rig.trips.query(blocked)).rowCount > 0)
@@ -242,12 +242,12 @@ describe('an event', { concurrency: 4 }, () => {
   })
 })
 
-describe('the pivot', { concurrency: 4 }, () => {
+describe('the pivot', () => {
   test('a cancellation that arrives before the pivot is recorded prevents it', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     using call = rig.hold('reserve')
     await rig.start(booking, { id: 't1' })
-    await call.reached
+    await rig.time.advanceThrough(call.reached)
     assert.equal(await rig.cancel(booking, 't1'), 'canceled')
     call.open()
 
@@ -261,7 +261,7 @@ describe('the pivot', { concurrency: 4 }, () => {
     await using rig = await WorkflowRig.open(postgres, declared)
     using _ = gate
     await rig.start(declared, { id: 't1' })
-    await gate.reached
+    await rig.time.advanceThrough(gate.reached)
     assert.equal(await rig.cancel(declared, 't1'), 'canceled')
     gate.open()
     await rig.until(declared, 't1')
@@ -273,25 +273,25 @@ describe('the pivot', { concurrency: 4 }, () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     using call = rig.hold('charge')
     await rig.start(booking, { id: 't1' })
-    await call.reached
+    await rig.time.advanceThrough(call.reached)
     assert.equal(await rig.cancel(booking, 't1'), 'pending')
     // The start time is part of each key, so the test shortens the timeout instead of moving it.
     await rig.trips.query(
       `update hf.job set checkpoint = (checkpoint::jsonb || '{"timeoutMs":1}')::json`,
     )
-    await rig.expireClaims()
+    await expireClaims(rig.trips)
     const drained = rig.firstInstance.drain()
     const next = await rig.addInstance([{ ...booking, timeoutMs: 1 }])
     assert.equal((await rig.until(booking, 't1')).status, 'completed')
     call.open()
-    await drained
+    await rig.time.advanceThrough(drained)
 
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'charge t1'])
-    await next.drain()
+    await rig.stop(next)
   })
 })
 
-describe('U3: a transaction', { concurrency: 4 }, () => {
+describe('U3: a transaction', () => {
   for (const [kind, isLast, rival, expected] of [
     ['transaction', true, 'timeout', ['open', 'ship']],
     ['transaction', false, 'timeout', ['open', 'close']],
@@ -306,12 +306,12 @@ describe('U3: a transaction', { concurrency: 4 }, () => {
       const gate = new Gate()
       const declared = { ...gated(gate, kind, isLast), timeoutMs: 30_000 }
       let skippedMs = 0
-      const clock = { ...nodeClock, monotonicMs: () => nodeClock.monotonicMs() + skippedMs }
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      const clock = { wallMs: () => rig.time.wallMs, monotonicMs: () => rig.time.nowMs + skippedMs }
       using _ = gate
-      const instance = await rig.addInstance([declared], { world: { clock } })
+      const instance = await rig.addInstance([declared], { clock })
       await rig.start(declared, { id: 't1' }, instance)
-      await gate.reached
+      await rig.time.advanceThrough(gate.reached)
       if (rival === 'timeout') skippedMs = declared.timeoutMs + 1
       else assert.equal(await rig.cancel(declared, 't1', instance), 'canceled')
       gate.open()
@@ -325,7 +325,7 @@ describe('U3: a transaction', { concurrency: 4 }, () => {
   }
 })
 
-describe('a failing database or clock', { concurrency: 4 }, () => {
+describe('a failing database or clock', () => {
   for (const isApplied of [true, false]) {
     test(`U2: a transaction commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
       const gate = new Gate()
@@ -396,12 +396,11 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
       ['behind', -86_400_000],
       ['ahead', 86_400_000],
     ] as const) {
-      const wallMs = (): number => nodeClock.wallMs() + skewMs
-      const clock = { monotonicMs: () => nodeClock.monotonicMs(), wallMs }
-      const instance = await rig.addInstance([declared], { world: { clock } })
+      const clock = { monotonicMs: () => rig.time.nowMs, wallMs: () => rig.time.wallMs + skewMs }
+      const instance = await rig.addInstance([declared], { clock })
       await rig.start(declared, { id }, instance)
       await rig.untilWaiting(id, 'review')
-      await instance.drain()
+      await rig.stop(instance)
 
       const { entries, startedAtMs } = await rig.show(id)
       const dueInMs =

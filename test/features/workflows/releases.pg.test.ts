@@ -12,16 +12,7 @@ import {
 import { serviceContextOf } from '../../../packages/holdfast/src/host/host.ts'
 import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import {
-  database,
-  decisions,
-  defaults,
-  eventually,
-  log,
-  type Steps,
-  trips,
-  WorkflowRig,
-} from './rig.ts'
+import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } from './rig.ts'
 
 /** Logs its name and the release. */
 const step = (w: Steps, name: string, label: string) =>
@@ -61,17 +52,17 @@ async function openWaiting(): Promise<WorkflowRig> {
 }
 
 async function replaceFirstRelease(rig: WorkflowRig, next: Workflow) {
-  await rig.firstInstance.drain()
+  await rig.stop()
   return rig.addInstance([next])
 }
 
 function untilStuck(rig: WorkflowRig, id: string): Promise<string> {
-  return eventually(async () => (await rig.show(id)).stuckReason ?? undefined)
+  return rig.time.advanceUntil(async () => (await rig.show(id)).stuckReason ?? undefined)
 }
 
 const renamedInput = { input: z.object({ id: z.string(), count: z.number() }) }
 
-describe('releases', { concurrency: 4 }, () => {
+describe('releases', () => {
   test("a release can change a step's body, and add steps ahead of a run", async () => {
     await using rig = await openWaiting()
     const next = release(async (w) => {
@@ -183,12 +174,12 @@ describe('releases', { concurrency: 4 }, () => {
     const second = await replaceFirstRelease(rig, guarded)
     await rig.start(guarded, { id: 't2' }, second)
     await rig.untilWaiting('t2', 'wait')
-    await second.drain()
+    await rig.stop(second)
 
     const rollback = await rig.addInstance([first])
     assert.match(await untilStuck(rig, 't2'), /cannot continue the run. The run has the step 'new'/)
-    await rollback.drain()
-    await (await rig.addInstance([first])).drain()
+    await rig.stop(rollback)
+    await rig.stop(await rig.addInstance([first]))
 
     await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
     assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)

@@ -7,7 +7,7 @@ import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
 import { runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
-import { eventually } from './rig.ts'
+import { eventually } from '../../support/eventually.ts'
 
 /** The options of a workflow whose input is its ID, and whose steps give up at once. */
 export const quick = { input: z.string(), id: (id: string) => id, retry: ['1ms'] } as const
@@ -64,8 +64,7 @@ export async function startRepairs(declared: readonly Workflow[], jobs: readonly
     until: (flow: Workflow, id: string, status: string) =>
       eventually(async () => {
         const run = await worker.workflows.get(flow, id)
-        assert.ok(run !== undefined)
-        return (run.stuckReason === undefined ? run.status : 'stuck') === status
+        return (run?.stuckReason === undefined ? run?.status : 'stuck') === status
       }),
     [Symbol.asyncDispose]: () => worker.drain(),
   }

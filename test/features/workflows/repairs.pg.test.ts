@@ -13,7 +13,7 @@ import {
   showRun,
 } from '../../../packages/holdfast/src/features/workflows/admin.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, eventually, Gate, JobRig, media } from '../jobs/rig.ts'
+import { database, Gate, JobRig, media } from '../jobs/rig.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
 import { RUNS } from '../../../packages/holdfast/src/features/workflows/snapshots.ts'
 import { quick, Vendor } from './repair-rig.ts'
@@ -65,7 +65,7 @@ after(() => rig[Symbol.asyncDispose]())
 function control(name: string, id: string) {
   const target = { name, id: `@acme/${id}` }
   const retry = (options: Options = {}) =>
-    eventually(() =>
+    rig.time.advanceUntil(() =>
       retryRun(operatorStore(rig.db), { ...target, ...options }, ANN).catch((error: unknown) => {
         if (String(error).includes('in flight')) return undefined
         throw error
@@ -77,7 +77,7 @@ function control(name: string, id: string) {
     restart: (options: Options = {}) => retry({ isRestart: true, ...options }),
     child: (n: number) => control('item', `${id}.${n}`),
     until: (status: string) =>
-      eventually(async () => {
+      rig.time.advanceUntil(async () => {
         const run = await showRun(rig.db, target).catch(() => undefined)
         return (run?.stuckReason ? 'stuck' : run?.status) === status && run
       }),
@@ -108,7 +108,7 @@ const itemsOf = ({ id }: WorkflowSteps) =>
 const correct = (step: string, result: string) =>
   ({ assumption: { outcome: 'corrected', step, result } }) as const
 
-suite('a repair', { concurrency: 8 }, () => {
+suite('a repair', () => {
   test('runs undone steps again, also from the archive, and needs a confirmation after `onCompensated`', async () => {
     const vendor = new Vendor(/pay/)
     const body: Body = async (w) => {
@@ -372,7 +372,7 @@ suite('a repair', { concurrency: 8 }, () => {
       },
       item: (w, n) => w.step('book', vendor.apply(`book ${n}`), vendor.undo),
     })
-    await eventually(async () => (await run.until('running')).steps.includes('linger'))
+    await rig.time.advanceUntil(async () => (await run.until('running')).steps.includes('linger'))
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     await run.until('compensated')
     vendor.down = undefined
@@ -394,9 +394,7 @@ suite('a repair', { concurrency: 8 }, () => {
           await w.step('report', () => vendor.effects.push('report'), PIVOT)
         },
         async item(w, n) {
-          await w.step('turn', () =>
-            eventually(() => n === '1' || vendor.effects.includes('pay 1')),
-          )
+          await w.step('turn', () => rig.time.sleep(n === '1' ? 0 : 2_000))
           await w.step('debit', vendor.apply(`debit ${n}`), vendor.undo)
           if (n === '3' && vendor.down) w.abort('fraud')
           await w.step('pay', vendor.pay(`pay ${n}`), PIVOT)
@@ -444,7 +442,7 @@ suite('a repair', { concurrency: 8 }, () => {
   test('does not repeat an interrupted job with one attempt unless that is allowed', async () => {
     const vendor = new Vendor()
     const run = await start(vendor, { main: (w) => w.child('wire', wire, w.id) })
-    await eventually(() => vendor.effects.length > 0)
+    await rig.time.advanceUntil(() => vendor.effects.length > 0)
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     await run.until('compensated')
     await assert.rejects(run.restart(), /was interrupted/)
@@ -461,7 +459,7 @@ suite('a repair', { concurrency: 8 }, () => {
         : w.child('next', item, { id: `${w.id}.1` }))
     }
     const run = await start(vendor, { main: descend, item: descend })
-    await eventually(() => vendor.effects.length === 3)
+    await rig.time.advanceUntil(() => vendor.effects.length === 3)
     assert.equal((await abandonRun(operatorStore(rig.db), run.target, ANN)).children, 2)
     await run.child(1).child(1).until('abandoned')
     await assert.rejects(run.restart(), /abandoned/)

@@ -7,7 +7,7 @@ import { purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, decisions, defaults, eventually, rooms, trips, WorkflowRig } from './rig.ts'
+import { database, decisions, defaults, rooms, trips, WorkflowRig } from './rig.ts'
 
 const trip = workflow(trips, database, {
   ...defaults,
@@ -30,7 +30,7 @@ test('a run is deleted with its journal and events, and its ID starts again with
   for (let round = 0; round < 2; round += 1) {
     await rig.start(trip, { id: 't1' })
     for (const type of ['rejected', 'approved'] as const) await rig.deliver(type, 't1')
-    await eventually(async () => {
+    await rig.time.advanceUntil(async () => {
       await purge(rig.trips, JOB_TABLE, -Infinity)
       const { rows } = await rig.trips.query<{ name: string }>(STORED)
       return rows.map(({ name }) => name).join() === 'waiting'

@@ -1,10 +1,9 @@
 /**
  * Two real services for workflow tests: `trips` runs the workflows under test, and `hotel` is their callee.
  *
- * They run in real time on real databases, over an in-memory network that a test can intercept.
+ * They run in virtual time on real databases, over an in-memory network that a test can intercept.
  */
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
 import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
 import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
@@ -51,17 +50,15 @@ import {
   type TelemetryEvent,
 } from '../../../packages/holdfast/src/telemetry/index.ts'
 import {
-  nodeClock,
   nodeRandom,
-  nodeTimers,
   type WireResponse,
   type World,
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { ManualNetwork } from '../../support/manual-world.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 
 const Item = z.object({ item: z.string(), at: z.date().optional() })
 const Decision = z.object({ tripId: z.string(), by: z.string() })
@@ -175,7 +172,7 @@ export interface Work {
 
 /** How an instance of `trips` differs from the default. */
 export interface InstanceOptions {
-  readonly world?: Partial<World>
+  readonly clock?: World['clock']
   readonly shutdownGraceMs?: number
   readonly db?: DatabaseDeclaration
   /** Replaces the large pool that the instances share. */
@@ -192,24 +189,22 @@ export class WorkflowRig implements AsyncDisposable {
   readonly url: string | undefined
   onTelemetry: (event: TelemetryEvent) => void = () => {}
   intercept: Interceptor = (_operation, send) => send()
-  readonly #network = new ManualNetwork()
-  readonly #world: World
+  readonly time: VirtualTime
   readonly #pools: readonly [FreshDatabase, FreshDatabase]
   readonly #hosts: ServiceHost[] = []
   readonly #works: Work[] = []
   #deliveries = 0
 
   private constructor(pools: readonly [FreshDatabase, FreshDatabase]) {
-    this.#world = {
-      clock: nodeClock,
-      timers: nodeTimers,
-      random: nodeRandom,
-      network: this.#network,
-    }
+    this.time = new VirtualTime(...pools)
     this.#pools = pools
     this.url = pools[0].url
-    this.trips = openDatabase(pools[0], this.#world)
-    this.hotel = openDatabase(pools[1], this.#world)
+    const open = (pool: ConnectionPool): Database => {
+      const { connections, world } = this.time.createProcess(pool)
+      return openDatabase(connections, world)
+    }
+    this.trips = open(pools[0])
+    this.hotel = open(pools[1])
   }
 
   /** Starts `hotel`, and one instance of `trips` with these workflows. */
@@ -218,11 +213,14 @@ export class WorkflowRig implements AsyncDisposable {
     ...workflows: readonly Workflow[]
   ): Promise<WorkflowRig> {
     const rig = new WorkflowRig([await engine.fresh(), await engine.fresh()])
+    await rig.time.install()
     const caller = service(trips, database, { uses: [rooms], handlers: { run: () => {} } })
     const host = await rig.#start(hotelService, [caller, hotelService], rig.#pools[1])
-    await rig.#network.listen({ host: 'hotel', port: 1 }, async (request) =>
-      rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
-    )
+    await rig.time
+      .createProcess()
+      .world.network.listen({ host: 'hotel', port: 1 }, async (request) =>
+        rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
+      )
     await rig.addInstance(workflows)
     return rig
   }
@@ -267,13 +265,15 @@ export class WorkflowRig implements AsyncDisposable {
     declared: Service,
     services: readonly Service[],
     pool: ConnectionPool,
-    { world, shutdownGraceMs, wrap = (connection) => connection }: InstanceOptions = {},
+    { clock, shutdownGraceMs, wrap = (connection) => connection }: InstanceOptions = {},
   ): Promise<ServiceHost> {
-    const acquire = async (ms: number): Promise<Connection> => wrap(await pool.acquire(ms))
+    const process = this.time.createProcess(pool)
+    const acquire = async (ms: number): Promise<Connection> =>
+      wrap(await process.connections.acquire(ms))
     const host = assembleHost({
       service: declared,
       system: system('travel', { services }),
-      world: { ...this.#world, ...world },
+      world: { ...process.world, clock: clock ?? process.world.clock },
       // Several instances share the pool, so none of them owns it.
       connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
@@ -287,6 +287,11 @@ export class WorkflowRig implements AsyncDisposable {
     await host.start()
     this.#hosts.push(host)
     return host
+  }
+
+  /** Shuts an instance of `trips` down. */
+  stop(instance = this.firstInstance): Promise<void> {
+    return this.time.advanceThrough(instance.drain())
   }
 
   /** Runs a handler in an instance of `trips`, and returns the response's status. */
@@ -309,9 +314,8 @@ export class WorkflowRig implements AsyncDisposable {
     input: NoInfer<Input>,
     to?: ServiceHost,
   ): Promise<void> {
-    const status = await this.handle(
-      { run: ({ workflows }) => workflows.start(workflow, input) },
-      to,
+    const status = await this.time.advanceThrough(
+      this.handle({ run: ({ workflows }) => workflows.start(workflow, input) }, to),
     )
     assert.ok(status < 300, `starting the run returned status ${status}`)
   }
@@ -346,13 +350,6 @@ export class WorkflowRig implements AsyncDisposable {
     await retryRun(operatorStore(this.trips), { name: 'trip', id }, { actor: 'ann' })
   }
 
-  /** Takes every run from its worker at once, as a poll does when a lease has expired. */
-  async expireClaims(): Promise<void> {
-    await this.trips.query(
-      `update hf.job set status = 'ready', owner = null, wake_at = now(), crashes = crashes + 1 where owner is not null`,
-    )
-  }
-
   /** Holds the next request for an operation, before it is delivered, until the gate is opened. */
   hold(operation: string): Gate {
     const gate = new Gate()
@@ -367,7 +364,9 @@ export class WorkflowRig implements AsyncDisposable {
   /** Waits until a run has been suspended at a step. */
   async untilWaiting(id: string, step: string): Promise<void> {
     const text = `select from hf.job where run_id = $1 and status = 'scheduled' and (checkpoint->'steps')::jsonb ? $2`
-    await eventually(async () => (await this.trips.query(text, [id, step])).rowCount === 1)
+    await this.time.advanceUntil(
+      async () => (await this.trips.query(text, [id, step])).rowCount === 1,
+    )
   }
 
   /** Counts the workflow telemetry events of one kind. */
@@ -414,7 +413,7 @@ export class WorkflowRig implements AsyncDisposable {
     isDone: (found: WorkflowSnapshot<Result>) => boolean = ({ status }) =>
       ['completed', 'failed', 'compensated'].includes(status),
   ): Promise<WorkflowSnapshot<Result>> {
-    return eventually(async () => {
+    return this.time.advanceUntil(async () => {
       const found = await holdfast.in(this.trips).workflows.get(workflow, id)
       return found !== undefined && isDone(found) ? found : undefined
     })
@@ -427,9 +426,16 @@ export class WorkflowRig implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#hosts.map((host) => host.drain()))
+    await this.time.advanceThrough(Promise.all(this.#hosts.map((host) => host.drain())))
     await Promise.all(this.#pools.map(async (pool) => pool[Symbol.asyncDispose]()))
   }
+}
+
+/** Takes every run from its worker at once, as a poll does when a lease has expired. */
+export async function expireClaims(db: Database): Promise<void> {
+  await db.query(
+    `update hf.job set status = 'ready', owner = null, wake_at = now(), crashes = crashes + 1 where owner is not null`,
+  )
 }
 
 /** Stops the first caller of `pass` until the test opens it. Disposing of it opens it. */
@@ -457,16 +463,4 @@ export class Gate implements Disposable {
   [Symbol.dispose](): void {
     this.open()
   }
-}
-
-/** Polls until `find` returns something other than `undefined` or false, for at least 30 seconds. */
-export async function eventually<T>(
-  find: () => Promise<T | undefined | false> | T | undefined | false,
-): Promise<T> {
-  for (let polls = 0; polls < 1_500; polls += 1) {
-    const found = await find()
-    if (found !== undefined && found !== false) return found
-    await delay(20)
-  }
-  return assert.fail('the condition did not hold within 30 seconds')
 }

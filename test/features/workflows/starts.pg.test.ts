@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { runCli } from '../../support/command-line.ts'
 import { openDeploys, withSteps } from './deploy-rig.ts'
 import { renamed } from './renamed/jobs.ts'
-import { eventually } from './rig.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const REFUSED = { code: 'HF_WORKFLOW_RELEASE_REFUSED' }
 const [first, second] = [withSteps('a w'), withSteps('a b w')]

@@ -6,17 +6,7 @@ import { describe, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { engines } from '../../support/databases.ts'
-import {
-  database,
-  decisions,
-  defaults,
-  eventually,
-  log,
-  rooms,
-  trips,
-  undoable,
-  WorkflowRig,
-} from './rig.ts'
+import { database, decisions, defaults, log, rooms, trips, undoable, WorkflowRig } from './rig.ts'
 
 const booking = workflow(trips, database, {
   ...defaults,
@@ -184,7 +174,7 @@ for (const engine of engines) {
         ['plain', 'canceled'],
       ] as const) {
         await rig.start(trip, { id })
-        await eventually(() => seen.includes(id))
+        await rig.time.advanceUntil(() => seen.includes(id))
         assert.equal(await rig.cancel(trip, id), expected)
       }
 

@@ -4,14 +4,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import { nodeTimers, sleep, type Timers } from '../../../packages/holdfast/src/base/world/index.ts'
 import { sql, workflow } from '../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,
   decisions,
   defaults,
-  eventually,
   Gate,
   log,
   rooms,
@@ -28,16 +26,18 @@ function inputs(count: number, idOf: (index: number) => string): { id: string }[
 }
 
 async function untilAllFinished(rig: WorkflowRig): Promise<void> {
-  await eventually(
+  await rig.time.advanceUntil(
     async () =>
       (await rig.trips.query('select from hf.job where expires_at is null')).rowCount === 0,
   )
 }
 
 /** Records the most runs that are claimed at once, in total and for one key. */
-function watchClaims(rig: WorkflowRig, untilClaimed: number): { total: number; perKey: number } {
+function watchClaims(rig: WorkflowRig): { total: number; perKey: number } {
   const peak = { total: 0, perKey: 0 }
-  const observe = async (): Promise<boolean> => {
+  rig.intercept = async (_operation, send) => {
+    // Every instance polls meanwhile.
+    await rig.time.sleep(1_100)
     const { rows } = await rig.trips.query<{ count: number }>(
       'select count(*)::int from hf.job where owner is not null group by key',
     )
@@ -47,15 +47,14 @@ function watchClaims(rig: WorkflowRig, untilClaimed: number): { total: number; p
       counts.reduce((sum, count) => sum + count, 0),
     )
     peak.perKey = Math.max(peak.perKey, ...counts)
-    return peak.total >= untilClaimed
+    return send()
   }
-  rig.intercept = (_operation, send) => eventually(observe).then(send)
   return peak
 }
 
-describe('the worker', { concurrency: 3 }, () => {
+describe('the worker', () => {
   for (const [concurrency, keys, expected] of [
-    [{ max: 3 }, 40, { total: 3, perKey: 1 }],
+    [{ max: 3 }, 8, { total: 3, perKey: 1 }],
     [{ maxPerKey: 2 }, 2, { total: 4, perKey: 2 }],
   ] as const) {
     test(`the limit ${JSON.stringify(concurrency)} holds across three instances`, async () => {
@@ -66,12 +65,12 @@ describe('the worker', { concurrency: 3 }, () => {
         run: (w, { id }) => w.call('confirm', rooms.confirm, { item: id }, { pivot: true }),
       })
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
-      const peak = watchClaims(rig, expected.total)
-      await rig.insert(declared, ...inputs(40, (index) => `${index % keys}/${index}`))
-      await Promise.all([1, 2, 3].map(() => rig.addInstance([declared])))
+      const peak = watchClaims(rig)
+      await rig.insert(declared, ...inputs(8, (index) => `${index % keys}/${index}`))
+      for (let count = 0; count < 3; count += 1) await rig.addInstance([declared])
       await untilAllFinished(rig)
 
-      assert.deepEqual([peak, (await rig.lines('hotel')).length], [expected, 40])
+      assert.deepEqual([peak, (await rig.lines('hotel')).length], [expected, 8])
     })
   }
 
@@ -89,7 +88,7 @@ describe('the worker', { concurrency: 3 }, () => {
     await using rig = await WorkflowRig.open(postgres, declared)
     using _ = gate
     await rig.start(declared, { id: 'long' })
-    await gate.reached
+    await rig.time.advanceThrough(gate.reached)
     const job = { ...declared.job, principal: z.object({ id: z.string(), tenant: z.string() }) }
     const forTenant: typeof declared = { ...declared, job }
     await holdfast
@@ -98,7 +97,7 @@ describe('the worker', { concurrency: 3 }, () => {
         id: 'short',
       })
     // A turn lasts a second.
-    await sleep(nodeTimers, 1_100)
+    await rig.time.advance(1_100)
     gate.open()
     await untilAllFinished(rig)
 
@@ -113,16 +112,16 @@ describe('the worker', { concurrency: 3 }, () => {
         const state = { isApproved: false }
         const work = async (): Promise<boolean> => {
           for (let n = 0; n < 100 && !state.isApproved; n += 1)
-            await w.transaction(`work:${n}`, () => sleep(nodeTimers, 200))
+            await w.transaction(`work:${n}`, () => rig.time.sleep(200))
           return state.isApproved
         }
         const approval = w.wait('approval', 'approved', { timeout: '1h' })
         return Promise.all([work(), approval.then(() => (state.isApproved = true))])
       },
     })
-    await using rig = await WorkflowRig.open(postgres, declared)
+    await using rig: WorkflowRig = await WorkflowRig.open(postgres, declared)
     await rig.start(declared, { id: 't1' })
-    await eventually(() => rig.count('step-completed') > 0)
+    await rig.time.advanceUntil(() => rig.count('step-completed') > 0)
     await rig.deliver('approved', 't1')
 
     assert.deepEqual((await rig.until(declared, 't1')).result, [true, true])
@@ -151,13 +150,15 @@ describe('the worker', { concurrency: 3 }, () => {
     await rig.start(declared, { id: 't1' })
     const matches = (text: string) => async () => (await rig.trips.query(text)).rowCount === 1
 
-    await eventually(
+    await rig.time.advanceUntil(
       matches(
         `update hf.job set retrying_since = now() - interval '1 hour' where status = 'parked'`,
       ),
     )
 
-    await eventually(matches(`select from hf.job where wake_at > now() + interval '2 minutes'`))
+    await rig.time.advanceUntil(
+      matches(`select from hf.job where wake_at > now() + interval '2 minutes'`),
+    )
   })
 
   test('a serialization conflict is not a failed attempt', async () => {
@@ -186,7 +187,7 @@ describe('the worker', { concurrency: 3 }, () => {
     const step = async ({ tx }: { readonly tx: Parameters<typeof log>[0] }): Promise<void> => {
       runs += 1
       await log(tx, 'step')
-      await sleep(nodeTimers, 10)
+      await rig.time.sleep(10)
     }
     const declared = workflow(trips, db, {
       ...defaults,
@@ -227,9 +228,9 @@ describe('the worker', { concurrency: 3 }, () => {
     const drained = Promise.withResolvers<void>()
     const stop = (): void => drained.resolve(rig.firstInstance.drain())
     await rig.insert(declared, { id: 't1' })
-    await drained.promise
+    await rig.time.advanceThrough(drained.promise)
     assert.equal((await rig.show('t1')).status, 'running')
-    await eventually(
+    await rig.time.advanceUntil(
       async () => (await rig.trips.query('select from hf.job where wake_at < now()')).rowCount > 0,
     )
     await rig.addInstance([declared])
@@ -249,26 +250,12 @@ describe('the worker', { concurrency: 3 }, () => {
     test(`shutdown releases a run whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
       await using rig = await WorkflowRig.openWithoutWorker(postgres)
       using call = rig.hold('reserve')
-      const GRACE_MS = 25_000
-      let isDraining = false
-      const graceMs = endsInTime ? 60_000 : 0
-      const timers: Timers = {
-        after: (ms, run) =>
-          nodeTimers.after(
-            isDraining && ms > GRACE_MS - 5_000 && ms <= GRACE_MS ? graceMs : ms,
-            run,
-          ),
-      }
-      const instance = await rig.addInstance([twoCalls], {
-        world: { timers },
-        shutdownGraceMs: GRACE_MS,
-      })
+      const instance = await rig.addInstance([twoCalls], { shutdownGraceMs: 5_000 })
       await rig.start(twoCalls, { id: 't1' }, instance)
-      await call.reached
-      isDraining = true
+      await rig.time.advanceThrough(call.reached)
       const drained = instance.drain()
       if (endsInTime) call.open()
-      await drained
+      await rig.time.advanceThrough(drained)
 
       const { entries, wakeAtMs } = await rig.show('t1')
       assert.notEqual(wakeAtMs, null, 'the lease is released')

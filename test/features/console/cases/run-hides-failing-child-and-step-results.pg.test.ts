@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import { runCli } from '../../../support/command-line.ts'
-import { eventually } from '../../jobs/rig.ts'
 import { openStoredWork } from '../stored-work.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const retry = ['1ms', '1ms', '1h'] as const
 const options = { input: z.string(), id: (id: string) => id }

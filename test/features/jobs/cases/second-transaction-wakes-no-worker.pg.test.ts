@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Client } from 'pg'
 import { latest, mail, openProducers, trial } from '../producer-rig.ts'
-import { eventually } from '../rig.ts'
 import { autocommit, holdfast } from '../../../support/holdfast.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 async function begin(client: Client, start = 'begin'): Promise<void> {
   await client.query(start)

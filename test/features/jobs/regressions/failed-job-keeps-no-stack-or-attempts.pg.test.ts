@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { startWorker } from 'holdfast/node'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { eventually } from '../rig.ts'
 import { letter, mailing } from './letters/jobs.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 test('jobs show and workflows show print each attempt after its worker has gone', async (t) => {
   const environment = { DATABASE_URL: await freshPostgresUrl(), HOLDFAST_RELEASE: 'v 7' }

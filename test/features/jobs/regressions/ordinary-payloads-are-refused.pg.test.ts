@@ -10,7 +10,7 @@ import { deriveKey } from '../../../../packages/holdfast/src/features/jobs/index
 import { engines } from '../../../support/databases.ts'
 import { byLevel } from '../../../support/level.ts'
 import { runOnHost } from '../../../support/operations.ts'
-import { eventually, JobRig } from '../rig.ts'
+import { JobRig } from '../rig.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 
 const DAY_MS = 86_400_000
@@ -65,7 +65,7 @@ const relay = workflow({
 })
 
 const waitForRun = (rig: JobRig, declared: Workflow, id: string, status = 'completed') =>
-  eventually(async () => {
+  rig.time.advanceUntil(async () => {
     const run = await holdfast.in(rig.db).workflows.get(declared, id)
     return run?.status === status && run
   })
@@ -90,7 +90,7 @@ for (const engine of engines) {
     await rig.until(typed, await rig.enqueue(typed, ODD))
     await rig.until(untyped, (await rig.handle(({ jobs }) => jobs.enqueue(untyped))).id)
     await rig.outside().schedule(untyped, ODD, { cron: '* * * * * *', input: row })
-    await eventually(async () => received.length > 4)
+    await rig.time.advanceUntil(async () => received.length > 4)
 
     assert.deepEqual(received.slice(0, 5), [row, { email: 'ada@example.com' }, ODD, undefined, row])
     assert.equal(await rig.outside().unschedule(untyped, ODD), true)

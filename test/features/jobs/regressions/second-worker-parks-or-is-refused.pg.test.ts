@@ -10,8 +10,8 @@ import { z } from 'zod'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
-import { eventually } from '../rig.ts'
 import { sendReceipt } from './programs/jobs.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const declare = (name: string, options: object = {}) =>
   workflow({

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { postgres } from '../../../support/databases.ts'
-import { database, defaults, JobRig, log, media } from '../rig.ts'
+import { database, defaults, log, media } from '../rig.ts'
+import { readLog } from '../../../conformance/work-queue/rig.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startRealTimeWorker } from '../real-time-worker.ts'
 
 for (const [method, slowCount, status, lines] of [
   ['query', 2, 'failed', []],
@@ -27,12 +29,16 @@ for (const [method, slowCount, status, lines] of [
         )
       },
     })
-    await using rig = await JobRig.open(postgres, { jobs: [rollup] })
+    await using rig = await startRealTimeWorker({ jobs: [rollup] })
 
-    const { failures } = await rig.until(rollup, await rig.enqueue(rollup, 'today'), status)
+    const { id } = await rig.jobs.enqueue(rollup, 'today')
+    const { failures } = await eventually(async () => {
+      const found = await rig.jobs.get(rollup, id)
+      return found?.status === status && found
+    })
 
     assert.deepEqual(
-      [starts, failures, await rig.lines()],
+      [starts, failures, await readLog(rig.db)],
       [{ run: 1, commit: 2 }, slowCount, lines],
     )
     const errors = rig.telemetry.filter((each) => each.type === 'error')

@@ -29,7 +29,7 @@ test('a release that cannot read or match a stored event is refused, and one tha
   await holdfast.in(rig.trips).workflows.send(first, 'p1', 'due', {})
   await rig.start(first, { id: 'p1' })
   await rig.untilWaiting('p1', 'coolingOff')
-  await rig.firstInstance.drain()
+  await rig.stop()
 
   const code = 'HF_WORKFLOW_RELEASE_REFUSED'
   await assert.rejects(rig.addInstance([declare(Hold.extend({ analyst: z.string() }))]), {

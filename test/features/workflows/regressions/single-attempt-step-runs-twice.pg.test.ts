@@ -8,7 +8,7 @@ import { runCli } from '../../../support/command-line.ts'
 import { untilAborted } from '../../../conformance/attempts/rig.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { begin } from '../planner-rig.ts'
-import { eventually } from '../rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const retry = { maxAttempts: 1 }
 
@@ -39,7 +39,9 @@ test('a pivot with one attempt waits for an operator after a deploy, even if it 
   t.after(() => next.drain())
   await next.workflows.cancel(payout, 'p1')
 
-  const reason = await eventually(async () => (await next.workflows.get(payout, 'p1'))?.stuckReason)
+  const reason = await eventually(
+    async () => (await next.workflows.get(payout, 'p1'))?.stuckReason ?? false,
+  )
   assert.match(reason, /Step 'wire' needs an operator: HF_OUTCOME_UNKNOWN/)
   const retryAll = ['workflows', 'retry', 'payout', '--all', '--yes', '--reason=outage']
   const { out } = await runCli([...retryAll, 'test/features/jobs/regressions/letters'], environment)

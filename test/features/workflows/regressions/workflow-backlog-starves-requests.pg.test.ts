@@ -6,7 +6,6 @@ import { test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { eventually } from '../../../support/eventually.ts'
 import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 
 test('slow steps leave connections for requests, /readyz and other workflows', async (t) => {
@@ -31,7 +30,7 @@ test('slow steps leave connections for requests, /readyz and other workflows', a
   const instance = await rig.addInstance([slow, quick], { pool })
   try {
     await rig.insert(slow, ...Array.from({ length: 40 }, (_, n) => ({ id: `t${n}` })))
-    await eventually(() => running >= 6)
+    await rig.time.advanceUntil(() => running >= 6)
 
     assert.equal((await instance.health.readiness()).ready, true)
     await rig.start(quick, { id: 'q' }, instance)
@@ -40,6 +39,6 @@ test('slow steps leave connections for requests, /readyz and other workflows', a
   } finally {
     gate.resolve()
   }
-  await eventually(() => rig.count('completed') === 41)
+  await rig.time.advanceUntil(() => rig.count('completed') === 41)
   assert.equal(rig.count('step-failed'), 0)
 })

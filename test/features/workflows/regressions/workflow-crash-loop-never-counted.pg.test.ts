@@ -6,8 +6,11 @@ import { fork } from 'node:child_process'
 import { test } from 'node:test'
 import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { database, defaults, eventually, WorkflowRig, trips } from '../rig.ts'
+import { expireClaims, database, defaults, WorkflowRig, trips } from '../rig.ts'
 import { NODE_FLAGS } from '../../../support/node-options.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startRealTimeWorker } from '../../jobs/real-time-worker.ts'
+import { media } from '../../jobs/rig.ts'
 
 const declared = workflow(trips, database, {
   ...defaults,
@@ -29,9 +32,12 @@ test('a run is parked after its sixth crash, and can be canceled', async () => {
 })
 
 test('a run that kills its process is parked, and those that were claimed with it complete', async (t) => {
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await startRealTimeWorker({
+    workflows: [workflow(media, database, { ...defaults, async run() {} })],
+  })
+  await rig.stop()
   const read = async (): Promise<string[]> => {
-    const { rows } = await rig.trips.query<{ line: string }>(
+    const { rows } = await rig.db.query<{ line: string }>(
       `select run_id || ' ' || status as line from hf.job order by run_id`,
     )
     return rows.map(({ line }) => line)
@@ -41,15 +47,15 @@ test('a run that kills its process is parked, and those that were claimed with i
 
   let crashes = 0
   for (; crashes < 8; crashes += 1) {
-    const child = fork(new URL('./crashing-instance.ts', import.meta.url), [rig.url ?? ''], {
+    const child = fork(new URL('./crashing-instance.ts', import.meta.url), [rig.url], {
       execArgv: [...NODE_FLAGS],
     })
     t.after(() => child.kill('SIGKILL'))
     await eventually(async () => child.signalCode !== null || isSettled())
     if (child.signalCode === null) break
     // A new worker waits some seconds before it takes a lease over, so only the last crash is left to its poll.
-    if (crashes < 5) await rig.expireClaims()
-    else await rig.trips.query('update hf.job set wake_at = now() where owner is not null')
+    if (crashes < 5) await expireClaims(rig.db)
+    else await rig.db.query('update hf.job set wake_at = now() where owner is not null')
   }
 
   const others = (await read()).filter((line) => !line.endsWith('completed'))

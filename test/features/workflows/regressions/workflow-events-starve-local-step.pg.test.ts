@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow, sql } from '../../../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../../../support/databases.ts'
-import { database, decisions, defaults, eventually, Gate, log, WorkflowRig, trips } from '../rig.ts'
+import { database, decisions, defaults, Gate, log, WorkflowRig, trips } from '../rig.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const gate = new Gate()
 let attempts = 0
@@ -23,7 +24,7 @@ test('an event during a transaction does not repeat it', async () => {
   await using rig = await WorkflowRig.open(postgres, declared)
   using _ = gate
   await rig.start(declared, { id: 't1' })
-  await gate.reached
+  await rig.time.advanceThrough(gate.reached)
   await rig.deliver('approved', 't1')
   gate.open()
 
@@ -55,7 +56,7 @@ test('under serializable isolation, an event waits for the transaction', async (
   using _ = own
   const instance = await rig.addInstance([serial], { db })
   await rig.start(serial, { id: 't1' }, instance)
-  await own.reached
+  await rig.time.advanceThrough(own.reached)
   const waiters = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
 
   let isDelivered = false

@@ -32,7 +32,7 @@ test('a release that renames a step with `since` continues a run that has begun 
   await rig.start(old, { id: 't1' })
   await rig.untilWaiting('t1', 'w')
   const second = await rig.addInstance([renamed])
-  await rig.firstInstance.drain()
+  await rig.stop()
   await rig.start(renamed, { id: 't2' }, second)
   for (const id of ['t1', 't2']) await rig.deliver('approved', id, second)
 
