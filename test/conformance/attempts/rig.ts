@@ -230,7 +230,7 @@ export class AttemptRig implements AsyncDisposable {
   async deploy(): Promise<void> {
     void this.worker.host.drain()
     await this.time.settle()
-    await this.wait(9)
+    await this.time.advance(3 * SECOND, 3)
     await this.crash()
   }
 

@@ -13,6 +13,7 @@ import {
   type State,
   untilAborted,
 } from './rig.ts'
+import { isFull } from '../../support/level.ts'
 
 const startRig = await openRigs()
 
@@ -75,6 +76,9 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   },
 }
 
+/** One kind for each place in which a history is stored. */
+const RECORDING_KINDS = new Set(['job', 'step', 'event handler'])
+
 for (const kind of KINDS)
   describe(kind, () => {
     for (const [name, { run, seconds, recorded, logged, ...expected }] of Object.entries(
@@ -124,6 +128,8 @@ for (const kind of KINDS)
       await rig.assertState({ status: kind.includes('step') ? 'parked' : 'failed', starts: 1 })
       assert.match(String(rig.errors[0]), /must return/)
     })
+
+    if (!isFull && !RECORDING_KINDS.has(kind)) return
 
     test('the history keeps the first three attempts and the latest seven, and where they ran', async () => {
       await using rig = await startRig(kind, {

@@ -13,11 +13,13 @@ import type { DatabaseEngine } from '../../support/databases.ts'
 import { EventRig, type Handling } from './event-rig.ts'
 import type { Transport } from './event-transports.ts'
 import { DAY, HOUR, MINUTE, range, SECOND, tenant } from './rig.ts'
+import { isFull } from '../../support/level.ts'
 
 type Open = (handling?: Handling) => Promise<EventRig>
 
 const BROKEN = new TypeError('broken')
 const LOCKED = new HoldfastError('HF_DB_LOCK_TIMEOUT', { detail: 'the test holds a lock' })
+const BRIEF_RETRY = { maxAttempts: 2, maxDuration: '30m' } as const
 
 const run = (): void => {}
 const labels = (prefix: string, count: number): string =>
@@ -108,19 +110,6 @@ function turns(open: Open): void {
 }
 
 function failures(open: Open): void {
-  test('the delay doubles from 1 second to 1 hour, and 34 attempts last up to 23 hours', async () => {
-    await using rig = await open({ run: failing(BROKEN) })
-    await rig.emit('a')
-    for (const [n, ms] of (await followRetries(rig, 'a')).entries()) {
-      const fullMs = Math.min(SECOND * 2 ** n, HOUR)
-      assert.ok(ms >= fullMs / 2 && ms <= fullMs, `delay ${n} is ${ms} ms`)
-    }
-    assert.ok(rig.time.nowMs > 14 * HOUR && rig.time.nowMs < 23 * HOUR)
-    assert.equal(rig.takeStarted().length, 34)
-    await rig.assertEvent('a', 'parked', { failures: 34 })
-    assert.match((await rig.read('a')).error, /TypeError: broken/)
-  })
-
   test("a list of delays applies exactly, and again after an operator's retry", async () => {
     await using rig = await open({ retry: ['1m', '2d', '5s'], run: failing(BROKEN) })
     await rig.emit('a')
@@ -183,11 +172,22 @@ function failures(open: Open): void {
   })
 }
 
-function waiting(open: Open): void {
-  const retry = { maxAttempts: 2, maxDuration: '30m' } as const
+function backoff(open: Open): void {
+  test('the delay doubles from 1 second to 1 hour, and 34 attempts last up to 23 hours', async () => {
+    await using rig = await open({ run: failing(BROKEN) })
+    await rig.emit('a')
+    for (const [n, ms] of (await followRetries(rig, 'a')).entries()) {
+      const fullMs = Math.min(SECOND * 2 ** n, HOUR)
+      assert.ok(ms >= fullMs / 2 && ms <= fullMs, `delay ${n} is ${ms} ms`)
+    }
+    assert.ok(rig.time.nowMs > 14 * HOUR && rig.time.nowMs < 23 * HOUR)
+    assert.equal(rig.takeStarted().length, 34)
+    await rig.assertEvent('a', 'parked', { failures: 34 })
+    assert.match((await rig.read('a')).error, /TypeError: broken/)
+  })
 
   test('an event that is turned away uses no attempt, its delay grows to 5 minutes, and it ends at maxDuration', async () => {
-    await using rig = await open({ retry, run: failing(LOCKED) })
+    await using rig = await open({ retry: BRIEF_RETRY, run: failing(LOCKED) })
     await rig.emit('a')
     const delaysMs = await followRetries(rig, 'a')
     assert.ok(Math.min(...delaysMs) <= SECOND && Math.max(...delaysMs) <= 5 * MINUTE)
@@ -196,15 +196,17 @@ function waiting(open: Open): void {
     await rig.assertEvent('a', 'parked', { failures: 0 })
     assert.match((await rig.read('a')).error, /retry.maxDuration/)
   })
+}
 
+function waiting(open: Open): void {
   test('an outage of the consumer uses neither an attempt nor maxDuration', async () => {
-    await using rig = await open({ retry })
+    await using rig = await open({ retry: BRIEF_RETRY })
     await rig.emit('a')
     await rig.end('a', BROKEN)
     rig.kill('mail')
     await rig.emit('b')
-    for (let jumps = 0; jumps < 10; jumps += 1) {
-      await rig.time.advance(10 * MINUTE)
+    for (let jumps = 0; jumps < 4; jumps += 1) {
+      await rig.time.advance(25 * MINUTE)
       await rig.time.advance(SECOND, 2)
     }
     await rig.start('mail')
@@ -215,7 +217,7 @@ function waiting(open: Open): void {
   })
 }
 
-function crashes(open: Open, transport: Transport): void {
+function crashes(open: Open): void {
   test('another worker takes an event over after 15 seconds, which uses no attempt', async () => {
     await using rig = await open()
     await rig.emit('a')
@@ -241,6 +243,22 @@ function crashes(open: Open, transport: Transport): void {
     rig.assertStarted('b')
   })
 
+  test("three parked events stop only their account's work", async () => {
+    await using rig = await open()
+    await rig.emit('a b c', tenant('evil'))
+    await rig.db.query(`update hf.waiting_event set crashes = 5`)
+    await rig.crash()
+    rig.takeStarted()
+    await rig.emit('stopped', tenant('evil'))
+    await rig.emit('foreign', tenant('acme'))
+    rig.assertStarted('foreign')
+    await skip(rig.db, { key: 'a' }, { by: 'test', reason: 'It crashes the process.' })
+    await rig.time.advance(SECOND, 2)
+    rig.assertStarted('stopped')
+  })
+}
+
+function crashLoops(open: Open, transport: Transport): void {
   test("after three crashes, the account's other events wait", async () => {
     await using rig = await open()
     await rig.emit('bad', { id: 'ada' })
@@ -264,20 +282,6 @@ function crashes(open: Open, transport: Transport): void {
     await redrive(rig.db)
     await rig.time.advance(SECOND, 6)
     rig.assertStarted('a')
-  })
-
-  test("three parked events stop only their account's work", async () => {
-    await using rig = await open()
-    await rig.emit('a b c', tenant('evil'))
-    await rig.db.query(`update hf.waiting_event set crashes = 5`)
-    await rig.crash()
-    rig.takeStarted()
-    await rig.emit('stopped', tenant('evil'))
-    await rig.emit('foreign', tenant('acme'))
-    rig.assertStarted('foreign')
-    await skip(rig.db, { key: 'a' }, { by: 'test', reason: 'It crashes the process.' })
-    await rig.time.advance(SECOND, 2)
-    rig.assertStarted('stopped')
   })
 
   if (transport.createBroker === undefined)
@@ -364,24 +368,30 @@ function pauses(open: Open): void {
   })
 }
 
-const SECTIONS = [states, turns, failures, waiting, crashes, shutdowns, pauses]
+type Section = (open: Open, transport: Transport) => void
+
+const SECTIONS: readonly Section[] = [states, turns, failures, waiting, crashes, shutdowns, pauses]
+
+/** A push checks these only over HTTP, because the queue decides them and they take many steps. */
+const SLOW_SECTIONS: readonly Section[] = [backoff, crashLoops]
 
 /** Defines the tests of the rules that a claim enforces, for a subscription that has its own line. */
 export function defineSubqueueRules(engine: DatabaseEngine, transport: Transport): void {
   const siblings = { phase: 'prepare', run: async () => {} } as const
-  for (const section of [states, turns, crashes])
+  for (const section of [states, turns, crashes, ...(isFull ? [crashLoops] : [])])
     suite(`${section.name} of one of several subscriptions on ${engine.name}`, () => {
       section((handling) => EventRig.open(engine, transport, { ...handling, siblings }), transport)
     })
 }
 
-/** Defines the tests of the first `sections` sections. */
+/** Defines the tests of the first `count` sections. */
 export function defineEventRules(
   engine: DatabaseEngine,
   transport: Transport,
-  sections = Infinity,
+  count = Infinity,
 ): void {
-  for (const section of SECTIONS.slice(0, sections))
+  const hasAll = isFull || transport.createBroker === undefined
+  for (const section of [...SECTIONS, ...(hasAll ? SLOW_SECTIONS : [])].slice(0, count))
     suite(`${section.name} of events through ${transport.name} on ${engine.name}`, () => {
       section((handling) => EventRig.open(engine, transport, handling), transport)
     })

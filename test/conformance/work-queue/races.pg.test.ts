@@ -63,8 +63,9 @@ const listen = (_: string, notify: (payload: string) => void) => {
   return () => clearInterval(timer)
 }
 
-for (const kind of KINDS)
-  for (const concurrency of LIMITS)
+for (const [index, kind] of KINDS.entries())
+  // A push gives each kind one of the limits.
+  for (const concurrency of byLevel({ push: LIMITS.slice(index, index + 1), full: LIMITS }))
     test(`each of the ${kind.name} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
       await using pool = await postgres.fresh()
       await using hosts = new AsyncDisposableStack()

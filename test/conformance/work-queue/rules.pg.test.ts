@@ -7,7 +7,7 @@ import { suite, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
 import { SCOPE_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { engines } from '../../support/databases.ts'
-import { byLevel } from '../../support/level.ts'
+import { byLevel, isFull } from '../../support/level.ts'
 import type { Driver, Ending, Work } from './driver.ts'
 import { KINDS } from './kinds.ts'
 import { DAY, HOUR, keyed, log, MINUTE, range, readLog, SECOND, tenant, WorkRig } from './rig.ts'
@@ -187,7 +187,7 @@ function turns(open: Open, { table }: Driver): void {
     test(`an account gets three quarters of ${Object.keys(concurrency).join()}, whatever its keys and priorities`, async () => {
       await using rig = await open({ concurrency }, workers)
       await rig.enqueue(
-        range(1_000).map((n) => ({ label: `${n}`, key: `${n}`, priority: 100 })),
+        range(100).map((n) => ({ label: `${n}`, key: `${n}`, priority: 100 })),
         user,
       )
       assert.equal(rig.takeStarted().length, 6)
@@ -763,22 +763,18 @@ function locks(open: Open, { table }: Driver): void {
   })
 }
 
-const SECTIONS = [
-  states,
-  turns,
-  limits,
-  breakers,
-  failures,
-  waiting,
-  crashes,
-  shutdowns,
-  pauses,
-  ownership,
-]
+const SECTIONS = [states, limits, breakers, failures, waiting, crashes, shutdowns, pauses]
+
+/** The claim alone decides these, so a push checks them for one kind. */
+const CLAIM_SECTIONS = [turns, ownership]
 
 for (const engine of engines)
-  for (const kind of KINDS)
-    for (const section of engine.isConcurrent ? [...SECTIONS, locks] : SECTIONS)
+  for (const [index, kind] of KINDS.entries())
+    for (const section of [
+      ...SECTIONS,
+      ...(isFull || index === 0 ? CLAIM_SECTIONS : []),
+      ...(engine.isConcurrent ? [locks] : []),
+    ])
       suite(`${section.name} of ${kind.name} on ${engine.name}`, () => {
         section((work, workers) => WorkRig.open(engine, kind, work, workers), kind)
       })

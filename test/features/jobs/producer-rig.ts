@@ -21,7 +21,7 @@ export const trial = workflow({
 
 export function startOn(url: string) {
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
-  return startWorker({ jobs: [mail, latest, sweep], workflows: [trial], environment })
+  return startWorker({ jobs: [mail, latest, sweep], workflows: [trial], environment, lease: '5m' })
 }
 
 /** `query` is appended to the worker's URL. */

@@ -16,7 +16,7 @@ after(() => client.close())
 
 const LATER = { delay: '1d' } as const
 const start = async (...declared: Job[]) => {
-  const worker = await startWorker({ jobs: declared, environment, onLog() {} })
+  const worker = await startWorker({ jobs: declared, environment, lease: '5m', onLog() {} })
   return { ...worker, [Symbol.asyncDispose]: () => worker.drain() }
 }
 const idle = (name: string) => job({ name, input: z.unknown(), run() {} })

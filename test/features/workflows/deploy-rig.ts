@@ -43,6 +43,7 @@ export async function openDeploys(t: TestContext) {
   const start = async (workflows: readonly Workflow[], release = '') => {
     const worker = await startWorker({
       workflows,
+      lease: '5m',
       environment: { DATABASE_URL: url, HOLDFAST_RELEASE: release },
       onLog: ({ level, message }) => void logs.push(`${level} ${message}`),
     })

@@ -13,7 +13,7 @@ test('a snapshot counts the failed attempts of all steps, but not a requested de
     retry: ['1s', '1s'],
     async run(w) {
       await w.step('delayed', ({ attempt, retryAfter }) => (attempt > 1 ? 0 : retryAfter('1s')))
-      await w.sleep('first', '20s')
+      await w.sleep('first', '15s')
       await w.step('flaky', ({ attempt }) => {
         if (attempt < 3) throw new Error('The vendor is down.')
       })
@@ -25,7 +25,7 @@ test('a snapshot counts the failed attempts of all steps, but not a requested de
   await rig.workflows.start(declared, 'a')
   await rig.time.notify()
   const readAfter = async (seconds: number) => {
-    for (let second = 0; second < seconds; second += 1) await rig.time.advance(1_000)
+    await rig.time.advance(5_000, seconds / 5)
     return (await rig.workflows.get(declared, 'a')) ?? assert.fail('The run is missing.')
   }
 

@@ -1,7 +1,6 @@
 /**
  * A worker whose steps call a vendor with idempotency keys, and an operator who repairs its runs.
  */
-import assert from 'node:assert/strict'
 import type { Job, Workflow } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
@@ -50,7 +49,13 @@ export class Vendor {
 /** Starts a worker on a new database. */
 export async function startRepairs(declared: readonly Workflow[], jobs: readonly Job[] = []) {
   const environment = { DATABASE_URL: await freshPostgresUrl() }
-  const worker = await startWorker({ workflows: declared, jobs, environment, onLog() {} })
+  const worker = await startWorker({
+    workflows: declared,
+    jobs,
+    environment,
+    lease: '5m',
+    onLog() {},
+  })
   return {
     worker,
     url: environment.DATABASE_URL,

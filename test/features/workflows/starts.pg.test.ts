@@ -16,7 +16,7 @@ const [first, second] = [withSteps('a w'), withSteps('a b w')]
 const cli = (url: string, ...words: string[]) =>
   runCli([...words, 'test/features/workflows/renamed'], { DATABASE_URL: url })
 
-describe('starts', { concurrency: 4 }, () => {
+describe('starts', () => {
   test('a breaking change outside `run` is refused, unless no worker is left', async (t) => {
     const rig = await openDeploys(t)
     await rig.begin(first, 'r1')

@@ -20,6 +20,7 @@ import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { latency } from '../../../examples/recipes/latency.ts'
 import { byId, database, Id } from './cases/kit.ts'
+import { byLevel } from '../../support/level.ts'
 
 const hotel = contract('hotel', {
   reserve: command({ input: Id, refuses: { full: Id }, idempotencyKey: 'from-caller' }),
@@ -172,7 +173,7 @@ for (const [name, message, expected, mistake] of MISTAKES)
       // A bug is reported with the error that the function has thrown.
       return error instanceof SyntaxError || message.test(String(error))
     })
-    await app.advance('10s')
+    await app.advance(byLevel({ push: '3s', full: '10s' }))
 
     const run = await read()
     assert.match(run?.stuckReason ?? '', message)

@@ -24,6 +24,7 @@ const ENQUEUE_SLOT = `
 
 /** Saves the wait for the leases. On a slow machine, a stopped transaction can also time out before the kill. */
 const RESUME = `
+  with renewals as (delete from hf.job_renewal)
   update hf.job
   set wake_at = now(), status = case when status = 'parked' then 'ready' else status end
   where expires_at is null
@@ -68,7 +69,7 @@ export async function testFaults(module: URL, url: string): Promise<void> {
   }
 
   async function finish(): Promise<void> {
-    await (worker ??= startWorker({ ...lists, environment, lease: '5s', concurrency: 200 }))
+    await (worker ??= startWorker({ ...lists, environment, lease: '5m', concurrency: 200 }))
     const unfinished = await eventually(async () => {
       const { rows } = await pool.query(UNFINISHED)
       return rows.every(({ status }) => status === 'parked') && rows

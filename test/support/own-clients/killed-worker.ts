@@ -15,4 +15,4 @@ const { lists } = await declareWork((await import(module)).CLIENTS, url, {
     return new Promise(() => {})
   },
 })
-await startWorker({ ...lists, lease: '5s', concurrency: 200 })
+await startWorker({ ...lists, lease: '5m', concurrency: 200 })

@@ -2,6 +2,7 @@
 import { type Job, job, type JobWriter, schedule, type Workflow, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { OpenClient, OwnClient } from './own-client.ts'
+import { isFull } from '../level.ts'
 
 export const KINDS = [
   'complete',
@@ -12,6 +13,12 @@ export const KINDS = [
   'onCompensated',
   'schedule',
 ] as const
+
+/** The kinds share the code that drives a client, so a push gives all of them only to the first client. */
+function kindsOf(clientIndex: number): readonly (typeof KINDS)[number][] {
+  if (isFull || clientIndex === 0) return KINDS
+  return KINDS.filter((_, index) => index === 0 || index === 1 + (clientIndex % (KINDS.length - 1)))
+}
 
 /** One kind of transaction with one client. */
 export interface Case {
@@ -40,7 +47,7 @@ export async function declareWork(clients: readonly OwnClient[], url: string, sc
     clients.map((each) => each.open(url, { poolSize: KINDS.length })),
   )
   for (const [index, own] of opened.entries())
-    for (const kind of KINDS) {
+    for (const kind of kindsOf(index)) {
       const name = `${kind}-${index}`
       const write = async ({ tx, jobs }: { tx: unknown; jobs: JobWriter }): Promise<void> => {
         await own.insert(tx, `${name} ${script.round}`)

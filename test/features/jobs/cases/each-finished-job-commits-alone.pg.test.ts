@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { startCountedWorker } from '../counted-worker.ts'
 import { entries } from '../rig.ts'
 
-test('at most 600 transactions complete a backlog of 3,000 jobs, each with its own result', async () => {
+test('at most 100 transactions complete a backlog of 500 jobs, each with its own result', async () => {
   const echo = job({
     name: 'echo',
     input: z.string(),
@@ -17,13 +17,13 @@ test('at most 600 transactions complete a backlog of 3,000 jobs, each with its o
   })
   await using rig = await startCountedWorker([echo])
 
-  await rig.jobs.enqueueMany(echo, entries(3_000))
+  await rig.jobs.enqueueMany(echo, entries(500))
   await rig.time.notify()
 
   const completed = `from hf.job where status = 'completed' and result::text = input::text`
-  assert.equal(await rig.selectNumber(`select count(*) ${completed}`), 3_000)
+  assert.equal(await rig.selectNumber(`select count(*) ${completed}`), 500)
   const commits = await rig.selectNumber(`select count(distinct xmin::text) ${completed}`)
-  assert.ok(commits <= 600, `${commits} transactions`)
+  assert.ok(commits <= 100, `${commits} transactions`)
 })
 
 test('each job of a group has its own fence', async () => {

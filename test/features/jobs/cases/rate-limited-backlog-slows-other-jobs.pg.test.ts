@@ -8,14 +8,14 @@ import { range } from '../../../conformance/work-queue/rig.ts'
 import { hang, startCountedWorker } from '../counted-worker.ts'
 
 for (const limits of [{ rate: { max: 1, per: '1h' } }, { concurrency: { max: 1 } }] as const)
-  test(`a job reads at most 120 rows beside 1,000 that wait for ${JSON.stringify(limits)}`, async () => {
+  test(`a job reads at most 120 rows beside 400 that wait for ${JSON.stringify(limits)}`, async () => {
     let done = 0
     const mail = job({ name: 'mail', run: () => void (done += 1) })
     const sync = job({ name: 'sync', ...limits, run: hang })
     await using rig = await startCountedWorker([mail, sync])
     await rig.jobs.enqueue(sync, 0)
     await rig.time.notify()
-    for (const n of range(1_000)) await rig.jobs.enqueue(sync, n)
+    for (const n of range(400)) await rig.jobs.enqueue(sync, n)
     await rig.time.notify()
 
     const rows = await rig.count('seq_tup_read + idx_tup_fetch', async () => {

@@ -13,6 +13,7 @@ import {
   simulateJobs,
   sleep,
 } from '../simulated-rig.ts'
+import { byLevel } from '../../../support/level.ts'
 
 const COMPLETED = `status = 'completed' and failures = 0 and crashes = 0`
 
@@ -45,12 +46,14 @@ async function assertEachRunsOnce(
   })
 }
 
-for (const seconds of [2, 11, 40])
+for (const seconds of byLevel({ push: [20], full: [2, 11, 40] }))
   test(`jobs that end in an outage of ${seconds} seconds run once`, () =>
     assertEachRunsOnce(({ cluster }) => cluster.restartDatabase(() => sleep(seconds * 1_000))))
 
 test('jobs that end while the database does not respond run once', () =>
-  assertEachRunsOnce(({ cluster }) => cluster.isolateDatabase(() => sleep(40_000))))
+  assertEachRunsOnce(({ cluster }) =>
+    cluster.isolateDatabase(() => sleep(byLevel({ push: 20_000, full: 40_000 }))),
+  ))
 
 for (const table of ['log', 'hf.job'])
   test(`jobs that end while ${table} is locked for longer than a lease run once`, () =>
@@ -151,7 +154,7 @@ for (const other of ['busy', 'idle', 'new'])
   })
 
 for (const ending of ['throws', 'fails', 'hangs'])
-  for (const hasOnFailed of [false, true])
+  for (const hasOnFailed of byLevel({ push: [ending !== 'throws'], full: [false, true] }))
     test(`the last attempt ${ending} in an outage, and is recorded afterward${hasOnFailed ? ' with onFailed' : ''}`, async () => {
       let runs = 0
       const send = job(mail, database, {

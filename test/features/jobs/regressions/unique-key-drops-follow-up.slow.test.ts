@@ -11,6 +11,7 @@ import {
   simulateJobs,
   sleep,
 } from '../simulated-rig.ts'
+import { byLevel } from '../../../support/level.ts'
 
 const KEY = { uniqueKey: 'document' }
 
@@ -42,7 +43,8 @@ for (const onDuplicate of ['ignore', 'replace'] as const) {
       })
     })
 
-  for (const place of ['complete', 'transaction'] as const)
+  // `unique-keys.pg.test.ts` checks `complete` on a push.
+  for (const place of byLevel({ push: ['transaction'], full: ['complete', 'transaction'] }))
     test(`${onDuplicate}: a job enqueues its own successor in ${place}`, async () => {
       const sync: Job<number> = job(mail, database, {
         ...defaults,

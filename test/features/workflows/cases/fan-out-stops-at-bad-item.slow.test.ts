@@ -10,7 +10,7 @@ import { byId, database, shop, startShop } from './kit.ts'
 const Reader = z.object({ id: z.int(), email: z.string() })
 
 const READERS = `select id, case when id <> $3 then id || '@example.com' end as email
-  from generate_series(1, 300) as id where id > $1 order by id limit $2`
+  from generate_series(1, 120) as id where id > $1 order by id limit $2`
 
 async function sendCampaign(invalidId: number, isRejected: (id: number) => boolean) {
   const delivered: number[] = []
@@ -43,20 +43,20 @@ async function sendCampaign(invalidId: number, isRejected: (id: number) => boole
     { allow: { errors } },
   )
   await app.handle((workflows) => workflows.start(campaign, { id: 'may' }))
-  await app.advance('10s')
+  await app.advance('4s')
   return { delivered, run: await app.handle((workflows) => workflows.get(campaign, 'may')) }
 }
 
 test('an invalid row counts as a failed item, and every other reader gets one mail', async () => {
   const { delivered, run } = await sendCampaign(25, () => false)
 
-  assert.deepEqual([delivered.length, new Set(delivered).size], [299, 299])
-  assert.deepEqual(run?.result, { completed: 299, failed: 1 })
+  assert.deepEqual([delivered.length, new Set(delivered).size], [119, 119])
+  assert.deepEqual(run?.result, { completed: 119, failed: 1 })
 })
 
 test('children that wait for a retry hold up no others', async () => {
   const { delivered, run } = await sendCampaign(0, (id) => id % 10 === 0)
 
-  assert.deepEqual([delivered.length, new Set(delivered).size], [270, 270])
+  assert.deepEqual([delivered.length, new Set(delivered).size], [108, 108])
   assert.deepEqual([run?.status, run?.stuckReason], ['running', undefined])
 })

@@ -6,6 +6,7 @@ import { after, test } from 'node:test'
 import { workflow, type WorkflowSteps } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { latency } from '../../../../examples/recipes/latency.ts'
+import { byLevel } from '../../../support/level.ts'
 
 const ledger: string[] = []
 const byId = { id: (id: string) => id }
@@ -52,7 +53,8 @@ async function start(given: typeof body): Promise<void> {
   await app.workflows.start(payout, 'p1')
 }
 
-for (const child of [transfer, middle])
+// The pivot of a grandchild reaches the parent through the child.
+for (const child of byLevel({ push: [middle], full: [transfer, middle] }))
   for (const [account, delay, result, expected] of [
     ['ada', '5s', 'canceled', ['compensated', 'refunded']],
     ['ada', '13s', 'pending', ['completed', 'paid']],

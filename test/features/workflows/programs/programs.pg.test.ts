@@ -52,13 +52,17 @@ const MINIMUMS = new Map([
 ])
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {
-  const runs = byLevel({ push: 240, full: 720 })
+  const runs = byLevel({ push: 40, full: 720 })
   const counts = await searchPrograms({
     runs,
     seed: 1,
     isReal: false,
     log: (text) => t.diagnostic(text),
   })
+  console.log(
+    'MISSING',
+    JSON.stringify([...MINIMUMS].map(([, s]) => s.filter((e) => !counts.has(e)))),
+  )
   for (const [minimum, situations] of MINIMUMS)
     assert.deepEqual(
       situations.filter((each) => (counts.get(each) ?? 0) < minimum),

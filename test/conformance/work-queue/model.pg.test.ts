@@ -10,7 +10,7 @@ import { KINDS } from './kinds.ts'
 import { type ModelItem, type ModelLimits, QueueModel } from './model.ts'
 import { assertCovered, countTurns, range, SECOND, tenant, WorkRig } from './rig.ts'
 
-const STEPS = 100
+const STEPS = byLevel({ push: 60, full: 100 })
 const LIMITS: readonly ModelLimits[] = [
   { perInstance: 1 },
   { perInstance: 3 },
@@ -119,7 +119,7 @@ class Comparison {
 const choices: number[] = []
 
 for (const engine of engines)
-  for (const kind of KINDS)
+  for (const kind of byLevel({ push: KINDS.slice(0, 1), full: KINDS }))
     for (const seed of range(byLevel({ push: 4, full: 20 })))
       test(`${kind.name} start as the model says, with seed ${seed} on ${engine.name}`, async () => {
         const concurrency = LIMITS[seed % LIMITS.length] ?? assert.fail()

@@ -6,7 +6,6 @@ import { suite, test } from 'node:test'
 import { selectNextWork } from '../../../packages/holdfast/src/execution/work/index.ts'
 import { jobDriver } from '../../features/jobs/driver.ts'
 import { engines } from '../../support/databases.ts'
-import { isFull } from '../../support/level.ts'
 import type { Ending, Item, User, Work } from './driver.ts'
 import { KINDS } from './kinds.ts'
 import { assertCovered, countTurns, range, SECOND, tenant, WorkRig } from './rig.ts'
@@ -70,9 +69,6 @@ for (const engine of engines)
         await rig.end([...rig.running.keys()].at(-1) ?? '')
         assert.deepEqual(rig.takeStarted().toSorted(), ['b2', 'd2', 'f2'])
       })
-
-    // The tests above already run the same statements on PGlite, where each test is slow to start.
-    if (engine.name === 'pglite' && !isFull) return
 
     test('each of three releases runs all that it can, in any order of versions, and then sleeps', async () => {
       await using rig = await WorkRig.open(
