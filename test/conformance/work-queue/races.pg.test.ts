@@ -67,7 +67,7 @@ for (const [index, kind] of KINDS.entries())
   // A push gives each kind one of the limits.
   for (const concurrency of byLevel({ push: LIMITS.slice(index, index + 1), full: LIMITS }))
     test(`each of the ${kind.name} runs once, within ${Object.keys(concurrency).join(', ')}`, async () => {
-      await using pool = await postgres.fresh()
+      await using pool = await postgres.fresh('workflows')
       await using hosts = new AsyncDisposableStack()
       const world = nodeWorld(new ManualNetwork())
       const db = openDatabase(pool, world)
@@ -101,7 +101,7 @@ for (const [index, kind] of KINDS.entries())
           service,
           { world, connections: { ...pool, listen, close: async () => {} } },
           telemetry,
-          { worker: { leaseMs: 300_000 } },
+          { worker: { name: 'test', leaseMs: 300_000 } },
         )
         hosts.defer(() => host.drain())
       }

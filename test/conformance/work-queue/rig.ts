@@ -125,7 +125,7 @@ export class WorkRig implements AsyncDisposable {
     workers = 1,
   ): Promise<WorkRig> {
     await using onFailure = new AsyncDisposableStack()
-    const pool = await engine.fresh(driver.table === 'job' ? 'virtual jobs' : 'virtual core')
+    const pool = await engine.fresh(driver.hasJobFeatures ? 'virtual jobs' : 'virtual workflows')
     const rig = onFailure.use(new WorkRig(pool, driver, work))
     await rig.time.install()
     do await rig.addWorker()

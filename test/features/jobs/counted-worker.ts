@@ -19,7 +19,7 @@ export async function startCountedWorker(
     workflows = [],
   }: { jobConcurrency?: number | undefined; workflows?: Workflow[] } = {},
 ) {
-  const pool = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
+  const pool = connectPostgres({ url: await freshPostgresUrl('virtual jobs'), poolSize: 1 })
   const time = new VirtualTime(pool)
   await time.install()
   const process = time.createProcess()

@@ -22,7 +22,7 @@ const usage = () => ({ used: 0, max: 30, waiting: 0 })
 
 /** Starts a worker. `inside` uses the application's transaction, and `outside` commits at once. */
 async function openRig(stack: CleanupStack, work: { jobs: Job[]; workflows?: Workflow[] }) {
-  const pool = await postgres.fresh()
+  const pool = await postgres.fresh('virtual workflows')
   stack.defer(() => pool.close())
   const time = new VirtualTime(pool)
   await time.install()

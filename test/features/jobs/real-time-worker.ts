@@ -18,7 +18,7 @@ export async function startRealTimeWorker(work: {
   readonly jobs?: readonly Job[]
   readonly workflows?: readonly Workflow[]
 }) {
-  const pool = await postgres.fresh()
+  const pool = await postgres.fresh('workflows')
   const world = nodeWorld(new ManualNetwork())
   const db = openDatabase(pool, world)
   const telemetry: TelemetryEvent[] = []
@@ -26,7 +26,7 @@ export async function startRealTimeWorker(work: {
     service(media, database, { ...work, handlers: {} }),
     { world, connections: { ...pool, close: async () => {} } },
     telemetry,
-    { worker: { leaseMs: LEASE_MS } },
+    { worker: { name: 'test', leaseMs: LEASE_MS } },
   )
   const { jobs, workflows } = holdfast.in(db)
   return {

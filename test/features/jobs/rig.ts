@@ -74,7 +74,8 @@ export class JobRig implements AsyncDisposable {
   }
 
   static async open(engine: DatabaseEngine, release: Release, instances = 1): Promise<JobRig> {
-    const rig = new JobRig(await engine.fresh())
+    const template = release.workflows === undefined ? 'virtual jobs' : 'virtual workflows'
+    const rig = new JobRig(await engine.fresh(template))
     await rig.time.install()
     while (rig.hosts.length < instances) await rig.addInstance(release)
     return rig
@@ -82,6 +83,8 @@ export class JobRig implements AsyncDisposable {
 
   async addInstance({ db = database, wrap = (each) => each, ...work }: Release): Promise<void> {
     const declared = service(media, db, { ...work, handlers: {} })
+    // A start is identified by its microsecond, and each reading of the clock takes one.
+    await this.db.query('select clock_timestamp()')
     const { connections, world } = this.time.createProcess()
     const acquire = async (ms: number) => wrap(await connections.acquire(ms))
     const host = assembleHost({

@@ -111,7 +111,10 @@ class Deployment implements AsyncDisposable {
   }
 
   static async open(engine: DatabaseEngine, variant: Variant): Promise<Deployment> {
-    const deployment = new Deployment([await engine.fresh(), await engine.fresh()])
+    const deployment = new Deployment([
+      await engine.fresh('virtual core'),
+      await engine.fresh('virtual workflows'),
+    ])
     await deployment.#time.install()
     await deployment.#time
       .createProcess()
@@ -139,6 +142,8 @@ class Deployment implements AsyncDisposable {
     this.losesResponses = false
     const { buy, services } = release(variant)
     this.#buy = buy
+    // A start is identified by its microsecond, and each reading of the clock takes one.
+    await this.#shop.query('select clock_timestamp()')
     for (const index of [0, 1] as const) {
       const { connections, world } = this.#time.createProcess(this.#pools[index])
       const host = assembleHost({

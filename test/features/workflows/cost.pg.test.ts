@@ -24,7 +24,7 @@ const isPeriodic = (text: string): boolean =>
   text.includes(sqlTag('job-poll')) || !/\bhf\.(job|workflow_\w+)\b|\blog\b|^commit/.test(text)
 
 async function listRoundTrips(trip: Workflow<{ id: string }>): Promise<string[]> {
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await WorkflowRig.open(postgres)
   await rig.stop()
   const recorded = recordRoundTrips(connectPostgres({ url: rig.url ?? '', poolSize: 4 }))
   const instance = await rig.addInstance([trip], { pool: recorded.pool })

@@ -29,9 +29,9 @@ export function withSteps(steps: string, options: object = {}) {
   })
 }
 
-/** Opens an empty database. */
+/** Opens a new database. */
 export async function openDeploys(t: TestContext) {
-  const url = await freshPostgresUrl()
+  const url = await freshPostgresUrl('workflows')
   const logs: string[] = []
   const sql = (text: string) => queryOnce(url, text)
   const until = (id: string, status: string) =>

@@ -183,7 +183,7 @@ describe('workflows in handlers', () => {
           await raw`insert into log (line) select count(*) from log`.execute(tx)
         }),
     })
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     const instance = await rig.addInstance([counting], { db })
     const ids = ['a', 'b', 'c', 'd', 'e', 'f']
     await rig.insert(counting, ...ids.slice(1).map((id) => ({ id })))

@@ -89,7 +89,7 @@ async function startSeven(rig: WorkflowRig, released: Promise<void>) {
 }
 
 test('a transaction is delayed, and uses up no attempt, if it waits too long for a connection', async () => {
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await WorkflowRig.open(postgres)
   const { promise, resolve } = Promise.withResolvers<void>()
   await startSeven(rig, promise)
 
@@ -116,7 +116,7 @@ test('a run keeps its count of crashes when another branch fails, and loses it w
       ])
     },
   })
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await WorkflowRig.open(postgres)
   await rig.insert(declared, { id: 't1' })
   await rig.trips.query('update hf.job set crashes = 1')
   await rig.addInstance([declared])

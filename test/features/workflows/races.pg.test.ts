@@ -73,7 +73,7 @@ const isSave = (text: string): boolean => text.includes('job.checkpoint::text ='
 
 /** Returns a rig whose only instance stops at the gate before its first save. */
 async function openStoppingAtSave(gate: Gate, declared: ReturnType<typeof waiting>) {
-  const rig = await WorkflowRig.openWithoutWorker(postgres)
+  const rig = await WorkflowRig.open(postgres)
   const wrap = intercepting(async (text, send) => {
     if (isSave(text)) await gate.pass()
     return send()
@@ -187,7 +187,7 @@ describe('an event', () => {
   test('S3: an event that commits before the timeout is saved wins', async () => {
     const gate = new Gate()
     const declared = waiting('1ms')
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     using _ = gate
     let saves = 0
     const wrap = intercepting(async (text, send) => {
@@ -236,7 +236,7 @@ describe('an event', () => {
     commit.open()
     await started
     // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.
-    if ((await delivery) !== 204) await rig.deliver('approved', 't1')
+    if ((await rig.time.advanceThrough(delivery)) !== 204) await rig.deliver('approved', 't1')
 
     assert.equal((await rig.until(declared, 't1')).result, 'approved')
   })
@@ -306,7 +306,7 @@ describe('U3: a transaction', () => {
       const gate = new Gate()
       const declared = { ...gated(gate, kind, isLast), timeoutMs: 30_000 }
       let skippedMs = 0
-      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      await using rig = await WorkflowRig.open(postgres)
       const clock = { wallMs: () => rig.time.wallMs, monotonicMs: () => rig.time.nowMs + skippedMs }
       using _ = gate
       const instance = await rig.addInstance([declared], { clock })
@@ -331,7 +331,7 @@ describe('a failing database or clock', () => {
       const gate = new Gate()
       gate.open()
       const declared = gated(gate)
-      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      await using rig = await WorkflowRig.open(postgres)
       let phase = 'waiting'
       const wrap = intercepting(async (text, send) => {
         if (phase === 'waiting' && text.includes('assert_job_held(false)')) phase = 'saving'
@@ -355,7 +355,7 @@ describe('a failing database or clock', () => {
         for (const name of ['a', 'b']) await w.step(name, () => ran.push(name))
       },
     })
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     let lost = 0
     const wrap = intercepting(async (text, send) => {
       const result = await send()
@@ -391,7 +391,7 @@ describe('a failing database or clock', () => {
 
   test("timers follow the database's clock, even if the worker's is a day off", async () => {
     const declared = waiting('1h')
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     for (const [id, skewMs] of [
       ['behind', -86_400_000],
       ['ahead', 86_400_000],

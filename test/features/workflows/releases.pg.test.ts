@@ -110,7 +110,7 @@ describe('releases', () => {
   })
 
   test('a release with a shorter timeout does not compensate a run that started before it', async () => {
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     await rig.insert(first, { id: 't1' })
     await rig.trips.query(`update hf.job set enqueued_at = now() - interval '3 hours'`)
     await rig.deliver('approved', 't1', await rig.addInstance([{ ...first, timeoutMs: 7_200_000 }]))

@@ -48,7 +48,7 @@ export class Vendor {
 
 /** Starts a worker on a new database. */
 export async function startRepairs(declared: readonly Workflow[], jobs: readonly Job[] = []) {
-  const environment = { DATABASE_URL: await freshPostgresUrl() }
+  const environment = { DATABASE_URL: await freshPostgresUrl('workflows') }
   const worker = await startWorker({
     workflows: declared,
     jobs,

@@ -11,7 +11,6 @@ import {
   type Connection,
   type ConnectionPool,
   type Database,
-  migrate,
   openDatabase,
 } from '../../../packages/holdfast/src/db/index.ts'
 import { retryRun, showRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
@@ -55,7 +54,6 @@ import {
   type World,
 } from '../../../packages/holdfast/src/base/world/index.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { ALL_FEATURES } from '../../support/all-features.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
@@ -207,12 +205,15 @@ export class WorkflowRig implements AsyncDisposable {
     this.hotel = open(pools[1])
   }
 
-  /** Starts `hotel`, and one instance of `trips` with these workflows. */
+  /** Starts `hotel`, and one instance of `trips` with these workflows. Without any, it has no worker. */
   static async open(
     engine: DatabaseEngine,
     ...workflows: readonly Workflow[]
   ): Promise<WorkflowRig> {
-    const rig = new WorkflowRig([await engine.fresh(), await engine.fresh()])
+    const rig = new WorkflowRig([
+      await engine.fresh('virtual workflows'),
+      await engine.fresh('virtual core'),
+    ])
     await rig.time.install()
     const caller = service(trips, database, { uses: [rooms], handlers: { run: () => {} } })
     const host = await rig.#start(hotelService, [caller, hotelService], rig.#pools[1])
@@ -222,13 +223,6 @@ export class WorkflowRig implements AsyncDisposable {
         rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
       )
     await rig.addInstance(workflows)
-    return rig
-  }
-
-  /** Like `open`, but the workflows' tables exist although no instance runs workflows yet. */
-  static async openWithoutWorker(engine: DatabaseEngine): Promise<WorkflowRig> {
-    const rig = await WorkflowRig.open(engine)
-    await migrate(rig.trips, MIGRATIONS, ALL_FEATURES)
     return rig
   }
 
@@ -257,6 +251,8 @@ export class WorkflowRig implements AsyncDisposable {
         ),
       },
     })
+    // A start is identified by its microsecond, and each reading of the clock takes one.
+    await this.trips.query('select clock_timestamp()')
     const pool = options.pool ?? this.#pools[0]
     return this.#start(declared, [declared, hotelService, gateway], pool, options)
   }

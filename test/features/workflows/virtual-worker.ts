@@ -16,7 +16,7 @@ export const task = { name: 'task', input: z.string(), id: (id: string) => id } 
 
 /** Opens a database. `start` adds a worker of the service `studio`. */
 export async function openVirtualWorker() {
-  const pool = await pglite.fresh()
+  const pool = await pglite.fresh('virtual workflows')
   const time = new VirtualTime(pool)
   await time.install()
   const { connections, world } = time.createProcess()

@@ -64,7 +64,7 @@ describe('the worker', () => {
         concurrency,
         run: (w, { id }) => w.call('confirm', rooms.confirm, { item: id }, { pivot: true }),
       })
-      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      await using rig = await WorkflowRig.open(postgres)
       const peak = watchClaims(rig)
       await rig.insert(declared, ...inputs(8, (index) => `${index % keys}/${index}`))
       for (let count = 0; count < 3; count += 1) await rig.addInstance([declared])
@@ -193,7 +193,7 @@ describe('the worker', () => {
       ...defaults,
       run: (w) => w.transaction('a', step).then(() => w.transaction('b', step)),
     })
-    await using rig = await WorkflowRig.openWithoutWorker(postgres)
+    await using rig = await WorkflowRig.open(postgres)
     await rig.insert(declared, ...inputs(30, String))
     await rig.addInstance([declared], { db })
     await untilAllFinished(rig)
@@ -248,7 +248,7 @@ describe('the worker', () => {
 
   for (const endsInTime of [true, false]) {
     test(`shutdown releases a run whose call ${endsInTime ? 'ends in time' : 'hangs'}`, async () => {
-      await using rig = await WorkflowRig.openWithoutWorker(postgres)
+      await using rig = await WorkflowRig.open(postgres)
       using call = rig.hold('reserve')
       const instance = await rig.addInstance([twoCalls], { shutdownGraceMs: 5_000 })
       await rig.start(twoCalls, { id: 't1' }, instance)

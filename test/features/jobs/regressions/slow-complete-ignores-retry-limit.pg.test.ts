@@ -42,6 +42,6 @@ for (const [method, slowCount, status, lines] of [
       [{ run: 1, commit: 2 }, slowCount, lines],
     )
     const errors = rig.telemetry.filter((each) => each.type === 'error')
-    assert.equal(errors.length, slowCount)
+    assert.equal(errors.length, slowCount, errors.map(({ error }) => String(error)).join())
     assert.match(String(errors[0]?.error), /complete\(work, \{ timeout: '30s' \}\)/)
   })

@@ -24,7 +24,7 @@ test('slow steps leave connections for requests, /readyz and other workflows', a
     name: 'quick',
     run: (w) => w.transaction('pass', () => {}),
   })
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await WorkflowRig.open(postgres)
   const pool = connectPostgres({ url: rig.url ?? '', poolSize: 10 })
   t.after(() => pool.close())
   const instance = await rig.addInstance([slow, quick], { pool })

@@ -52,7 +52,7 @@ test('under serializable isolation, an event waits for the transaction', async (
       await w.wait('w', 'approved', { timeout: '1h' })
     },
   })
-  await using rig = await WorkflowRig.openWithoutWorker(postgres)
+  await using rig = await WorkflowRig.open(postgres)
   using _ = own
   const instance = await rig.addInstance([serial], { db })
   await rig.start(serial, { id: 't1' }, instance)
@@ -64,7 +64,8 @@ test('under serializable isolation, an event waits for the transaction', async (
   await eventually(async () => isDelivered || (await rig.trips.query(waiters)).rowCount > 0)
   own.open()
   // On a slow machine the delivery gives up waiting for the lock, and its producer repeats it.
-  if ((await delivery) !== 204) await rig.deliver('approved', 't1', instance)
+  if ((await rig.time.advanceThrough(delivery)) !== 204)
+    await rig.deliver('approved', 't1', instance)
   await rig.until(serial, 't1')
 
   assert.deepEqual([runs, await rig.lines('trips')], [1, ['l']])
