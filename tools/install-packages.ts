@@ -8,13 +8,12 @@ import { execSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
-  readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 
 /** The name of a folder in `tools/packages`. */
 export type PackageGroup = 'build' | 'libraries' | 'lint' | 'site' | 'release'
@@ -44,14 +43,23 @@ export function installPackages(groups: readonly PackageGroup[]): void {
 }
 
 function linkIntoRoot(folder: string): void {
-  const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const modules = join(folder, 'node_modules')
-  const programs = existsSync(join(modules, '.bin')) ? readdirSync(join(modules, '.bin')) : []
-  for (const name of [...Object.keys(dependencies), ...programs.map((each) => `.bin/${each}`)]) {
-    const link = join(ROOT_MODULES, name)
-    rmSync(link, { recursive: true, force: true })
-    mkdirSync(dirname(link), { recursive: true })
-    // Windows creates a junction without privileges. Other systems ignore the type.
-    symlinkSync(relative(dirname(link), join(modules, name)), link, 'junction')
+  for (const name of Object.keys(readManifest(folder).dependencies ?? {})) {
+    // A `bin` that is a string is one program with the name of its package.
+    const { bin = {} } = readManifest(join(modules, name))
+    const programs = typeof bin === 'string' ? [basename(name)] : Object.keys(bin)
+    for (const path of [name, ...programs.map((program) => join('.bin', program))])
+      replaceWithLink(join(ROOT_MODULES, path), join(modules, path))
   }
+}
+
+function readManifest(folder: string): { dependencies?: object; bin?: string | object } {
+  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+}
+
+function replaceWithLink(link: string, target: string): void {
+  rmSync(link, { recursive: true, force: true })
+  mkdirSync(dirname(link), { recursive: true })
+  // Windows creates a junction without privileges. Other systems ignore the type.
+  symlinkSync(relative(dirname(link), target), link, 'junction')
 }
