@@ -5,14 +5,7 @@
  * the root's `node_modules`, so that the adapters, the examples and the tests all import the same copy.
  */
 import { execSync } from 'node:child_process'
-import {
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 
 /** The name of a folder in `tools/packages`. */

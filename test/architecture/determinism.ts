@@ -74,13 +74,14 @@ export const timeAndRandomnessComeFromWorld: Rule = {
 const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/citus', 'test/conformance', `${DEV}/sim`]
 
 /**
- * Other tests use no real timers or sockets, unless they reproduce a bug in a `regressions` folder.
- * `setImmediate` is allowed, because it does not wait for a clock.
+ * Other tests use no real timers or sockets, unless they run real processes as a `.system.test.ts`, or reproduce a bug
+ * in a `regressions` folder. `setImmediate` is allowed, because it does not wait for a clock.
  */
 export const testsUseNoRealTimeOrNetwork: Rule = {
   appliesTo: (source) =>
     isTest(source) &&
     !isInFolder(source, REAL_IO_TEST_FOLDERS) &&
+    !source.path.endsWith('.system.test.ts') &&
     !source.path.includes('/regressions/'),
   check: allOf(
     eachImport((_, specifier) =>

@@ -10,7 +10,7 @@ export function patch(file: string, original: string, replacement: string): Patc
 }
 
 const RACES = 'test/features/workflows/races.pg.test.ts'
-const PLANNER = 'test/features/workflows/planner.test.ts'
+const PLANNER = 'test/features/workflows/planner.slow.test.ts'
 
 /** The workflow mutants, in the order of `docs/design/mutants.md`. */
 export const workflowMutants: readonly Mutant[] = [

@@ -7,7 +7,7 @@ import { freshPostgresUrl } from '../../support/databases.ts'
 import { startBlog } from '../../support/read-model/running.ts'
 
 test('a read without receipts is marked, and one with them has the write', async () => {
-  await using blog = await startBlog(freshPostgresUrl, 'read-your-writes')
+  await using blog = await startBlog(() => freshPostgresUrl(), 'read-your-writes')
   const posted = await fetch(`${blog.origin}/articles`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },

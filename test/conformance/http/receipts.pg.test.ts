@@ -17,7 +17,7 @@ async function connect(origin: string, contract: Contract) {
 }
 
 test('generated clients share their receipts, and report those that they could not keep', async () => {
-  await using blog = await startBlog(freshPostgresUrl, 'read-your-writes')
+  await using blog = await startBlog(() => freshPostgresUrl(), 'read-your-writes')
   const [writer, reader] = [
     await connect(blog.origin, articles),
     await connect(blog.origin, buildBlog().feed),
