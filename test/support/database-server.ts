@@ -55,7 +55,11 @@ export async function startSharedServer(settings: readonly string[] = []): Promi
   async function createTemplate(template: Template): Promise<string> {
     const name = `template_${template.replace(' ', '_')}`
     const pool = connectPostgres({ url: await copy(name), poolSize: 1 })
-    await fillTemplate(pool, template).finally(() => pool.close())
+    try {
+      await fillTemplate(pool, template)
+    } finally {
+      await pool.close()
+    }
     // A database cannot be copied before its last session has ended.
     await queryOnce(
       server.url,

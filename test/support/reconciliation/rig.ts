@@ -81,6 +81,12 @@ export async function startMirror(contents: Contents, options: MirrorOptions = {
       }, 'the reconciliation has the expected status')
       return found
     },
-    [Symbol.asyncDispose]: () => running.drain().finally(() => observer.end()),
+    async [Symbol.asyncDispose]() {
+      try {
+        await running.drain()
+      } finally {
+        await observer.end()
+      }
+    },
   }
 }

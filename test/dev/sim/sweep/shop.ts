@@ -13,7 +13,7 @@ async function order(app: FlowContext, sku: string): Promise<Response> {
   return app.fetch('/orders', { method: 'POST', headers, json: { sku } })
 }
 
-export const FLOWS = {
+export const FLOWS: Readonly<Record<'buy' | 'sellOut' | 'review', Flow>> = {
   async buy(app) {
     await app.fetch('/sign-in', { method: 'POST' })
     const response = await order(app, 'tea')
@@ -29,7 +29,7 @@ export const FLOWS = {
     await app.fetch('/reviews/r1', { method: 'PUT', json: { sku: 'tea' } })
     await app.fetch('/reviews/r2', { method: 'PUT', json: { sku: 'tea' } })
   },
-} satisfies Record<string, Flow>
+}
 
 export function createShop(flows: Readonly<Record<string, Flow>>, bug = ''): Scenario {
   const hosts = ['bank.example', 'mail.example', 'files.example', 'stats.example']

@@ -22,7 +22,7 @@ export function addShardCommands(parent: Command): void {
     .option(
       '--drain <shard>',
       'move all buckets off this shard, so that it can be retired; can be repeated',
-      (shard: string, earlier: readonly string[] = []): string[] => [...earlier, shard],
+      (shard: string, earlier?: readonly string[]) => [...(earlier ?? []), shard],
     )
     .action(async (folder, options) => (await run()).runRebalance(folder, options))
   withMoveOptions(addCommand(parent, 'move', ['<buckets>', 'such as 17 or 0-7,12']))

@@ -17,6 +17,8 @@ export async function verifyNoCancelableEvents(database: Database): Promise<void
   if (row === undefined) return
   throw new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
     detail: `a delayed event '${row.event}' has a \`cancelId\`, which is no longer supported`,
-    fix: `With Holdfast 0.3, stop passing \`cancelId\`, and wait until these events are delivered or canceled. To have them all delivered when they are due instead, run \`delete from ${row.table}\`.`,
+    fix:
+      'With Holdfast 0.3, stop passing `cancelId`, and wait until these events are delivered or canceled. ' +
+      `To have them all delivered when they are due instead, run \`delete from ${row.table}\`.`,
   })
 }
