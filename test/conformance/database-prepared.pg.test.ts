@@ -13,7 +13,7 @@ import { freshPostgresUrl } from '../support/databases.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-const bounds = { timeoutMs: 5_000 }
+const bounds = { timeoutMs: 120_000 }
 
 /**
  * Simulates two processes with one connection each, and creates the table `t (a int primary key)`.

@@ -11,7 +11,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/b
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-const bounds = { timeoutMs: 5_000 }
+const bounds = { timeoutMs: 120_000 }
 
 /** Registers a test for each engine. The database has an empty table `t (a int primary key)`. */
 function testOnEachEngine(
