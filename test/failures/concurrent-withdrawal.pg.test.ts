@@ -12,19 +12,18 @@ import type { TransactionIsolation } from '../../packages/holdfast/src/model/ind
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { postgres } from '../support/databases.ts'
 import { byLevel } from '../support/level.ts'
-import { assertProtected, findFailure } from '../support/seeds.ts'
+import { assertProtected, findFailure, findProtectedRun } from '../support/seeds.ts'
 import {
   createTestServer,
   createDatabaseWithTables,
   type TestServer,
 } from '../support/test-server.ts'
-import { protectedSeeds } from './support/protected-seeds.ts'
 import { createBarrier } from './support/racing-consumers.ts'
 import { buildAccounts, accountTables } from './support/withdrawal.ts'
 
 const ROUNDS = byLevel({ push: 1, full: 10 })
 const SEEDS = 12
-const FAILING_SEED = 1
+const FAILING_SEED = 8
 const MAX_ATTEMPTS = 200
 
 const tables = readFileSync(new URL('0001_account.sql', accountTables), 'utf8')
@@ -129,7 +128,14 @@ test('under read committed, the simulation finds overdrafts in many seeds', asyn
 })
 
 test('under serializable isolation, no seed overdraws an account, even with injected conflicts', async () => {
-  const result = await simulateWithdrawals('serializable', protectedSeeds(FAILING_SEED, SEEDS))
+  const result = await findProtectedRun(
+    {
+      recorded: FAILING_SEED,
+      searchUpTo: SEEDS,
+      isReached: ({ faultsFired }) => 'sql-error' in faultsFired,
+    },
+    (seeds) => simulateWithdrawals('serializable', seeds),
+  )
 
   assertProtected(result, ['sql-error'])
 })
