@@ -43,7 +43,6 @@ const RUNTIME: PackageModules = {
 const DEVELOPMENT_TOOLS: PackageModules = {
   folder: 'packages/dev',
   privateEntryPoints: [
-    'cli/sim/record/capture',
     'cli/sim/worker',
     'sim/database/lockstep/server-thread',
     'sim/node/patch/watchdog-thread',
