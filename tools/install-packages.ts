@@ -14,7 +14,8 @@ export type PackageGroup = 'build' | 'libraries' | 'lint' | 'site' | 'release'
 const ROOT_MODULES = join(import.meta.dirname, '../node_modules')
 
 /** A download can hang despite npm's own timeouts. The largest group usually takes a minute. */
-const INSTALL_TIMEOUT_MS = 10 * 60_000
+const INSTALL_TIMEOUT_MS = 6 * 60_000
+const INSTALL_ATTEMPTS_MAX = 3
 
 /** Installs each group, unless it is already installed from its current lock file. Throws if npm fails. */
 export function installPackages(groups: readonly PackageGroup[]): void {
@@ -25,13 +26,24 @@ export function installPackages(groups: readonly PackageGroup[]): void {
     const marker = join(ROOT_MODULES, `.${group}-lock.json`)
     if (existsSync(marker) && readFileSync(marker, 'utf8') === lock) continue
     console.error(`Installing the packages in tools/packages/${group}`)
-    execSync('npm ci', {
-      cwd: folder,
-      stdio: ['ignore', process.stderr, process.stderr],
-      timeout: INSTALL_TIMEOUT_MS,
-    })
+    installWithRetries(folder)
     linkIntoRoot(folder)
     writeFileSync(marker, lock)
+  }
+}
+
+function installWithRetries(folder: string): void {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      execSync('npm ci', {
+        cwd: folder,
+        stdio: ['ignore', process.stderr, process.stderr],
+        timeout: attempt * INSTALL_TIMEOUT_MS,
+      })
+      return
+    } catch (error) {
+      if (attempt === INSTALL_ATTEMPTS_MAX) throw error
+    }
   }
 }
 

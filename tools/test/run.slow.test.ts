@@ -221,6 +221,25 @@ test('`.ci/run --full` has a part for every test file', () => {
   assert.deepEqual(new Set(listed?.slice(0, PARTS.length)), new Set(PARTS))
 })
 
+test('`.ci/run` stops at a failure, but `--full` continues and lists the failures at its end', () => {
+  const npm = `#!/bin/sh\necho "ran $*"\ncase "$*" in test | *core | *tools) echo "FAIL a.ts: $*"; exit 1; esac\n`
+  writeFileSync(join(directory, 'npm'), npm, { mode: 0o755 })
+  const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` }
+  const runCi = (...args: string[]) =>
+    spawnSync('bash', ['.ci/run', ...args], { env, encoding: 'utf8' })
+
+  const push = runCi()
+  const full = runCi('--full', 'core', 'chaos', 'tools')
+
+  assert.deepEqual([push.status, full.status], [1, 1])
+  assert.doesNotMatch(push.stdout, /ran run lint/)
+  assert.match(full.stdout, /ran test -- --full --part chaos/)
+  assert.deepEqual(full.stdout.split('Failures:')[1]?.match(/FAIL .*/g), [
+    'FAIL a.ts: test -- --full --part core',
+    'FAIL a.ts: test -- --full --part tools',
+  ])
+})
+
 test('`.ci/run` and the runner reject unknown arguments', () => {
   assert.equal(spawnSync('bash', ['.ci/run', '--ful']).status, 2)
   assert.equal(spawnSync('bash', ['.ci/run', '--full', 'core', 'cor']).status, 2)
