@@ -105,13 +105,13 @@ export const workQueueMutants: readonly Mutant[] = [
     patches: [
       patch('limits.ts', 'Math.min(limits.running, limits.starts,', 'Math.min(limits.starts,'),
     ],
-    killedBy: rule('an account gets three quarters of max, whatever its keys and priorities'),
+    killedBy: rule('whatever its keys and priorities'),
   },
   {
     number: 'M100',
     description: 'one claim can exceed the rate of a key',
     patches: [patch('limits.ts', 'Math.min(places, max - starts)', 'places')],
-    killedBy: rule('rate.maxPerKey holds across instances, in any window'),
+    killedBy: rule('holds across instances, in any window'),
   },
   {
     number: 'M101',
