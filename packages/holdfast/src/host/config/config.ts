@@ -346,7 +346,9 @@ function rejectNats(environment: Environment, problems: string[]): void {
   for (const [name, value] of Object.entries(environment)) {
     if (value && name.startsWith('HOLDFAST_NATS_URL'))
       problems.push(
-        `${name} is set, but NATS is no longer supported. With Holdfast 0.3, stop emitting events and wait until all have been consumed. Then unset the variable to use HTTP, or configure Kafka or Redis instead`,
+        `${name} is set, but NATS is no longer supported. ` +
+          `With Holdfast 0.3, stop emitting events and wait until all have been consumed. ` +
+          `Then unset the variable to use HTTP, or configure Kafka or Redis instead`,
       )
   }
 }

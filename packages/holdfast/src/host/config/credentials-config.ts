@@ -16,7 +16,8 @@ export function readCredentials(
   // Version 0.3 had an OAuth client. Ignoring its variable would send requests without credentials.
   if (environment[`HOLDFAST_OAUTH_URL_${suffix}`])
     problems.push(
-      `HOLDFAST_OAUTH_URL_${suffix} is set, but Holdfast no longer has an OAuth client. Unset it, and pass \`serve\` a function that obtains the token, in \`externalCredentials\``,
+      `HOLDFAST_OAUTH_URL_${suffix} is set, but Holdfast no longer has an OAuth client. ` +
+        `Unset it, and pass \`serve\` a function that obtains the token, in \`externalCredentials\``,
     )
   const name = `HOLDFAST_CREDENTIALS_${suffix}`
   const text = environment[name]

@@ -129,7 +129,10 @@ function read(node: ZodNode): Shape {
   }
 }
 
-/** If a union takes a timestamp as a string, a date arrives as one. Stored runs have started that way, and must replay. */
+/**
+ * If a union takes a timestamp as a string, a date arrives as one. Stored runs have started that way, and must
+ * replay.
+ */
 function readOptions(nodes: readonly ZodNode[]): readonly UnionOption[] {
   const takesTimestamp = nodes.some(
     (each) =>

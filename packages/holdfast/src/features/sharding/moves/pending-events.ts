@@ -10,7 +10,8 @@
  *       their bucket. Delayed events and dead letters remain so, and an overdue event becomes due now.
  *   E2. A delivery that is in flight at the seal is repeated by the new owner. Both relays send an
  *       event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
- *   E3. `hf.cancelable_event` is no longer written. It is still carried, because version 0.3 may start or finish the same move.
+ *   E3. `hf.cancelable_event` is no longer written. It is still carried, because version 0.3 may start or finish
+ *       the same move.
  *   E4. The rows keep the columns that a newer version of Holdfast has added.
  *   E5. An ordering key can span buckets, so both sides decide again which of its waiting events is first.
  */

@@ -97,7 +97,9 @@ function findUnbalanced(layout: Layout): Finding[] {
   })
   if (relieved === undefined) return []
   const { shard, unit, before, after } = relieved
-  const message = `The shard '${shard}' has ${percent(before)} of the ${unit}, and would have ${percent(after)} after a rebalance. To see the moves, run \`holdfast shards rebalance --dry-run\`.`
+  const message =
+    `The shard '${shard}' has ${percent(before)} of the ${unit}, and would have ${percent(after)} after a rebalance. ` +
+    `To see the moves, run \`holdfast shards rebalance --dry-run\`.`
   return [{ kind: 'unbalanced', shard, bucket: null, canMovingHelp: true, message }]
 }
 
