@@ -65,7 +65,7 @@ async function drain(
     url,
     name,
     poolSize: 12,
-    lossRate: 0,
+    shouldLoseResponse: () => false,
     before: async (source) => fill(source, events),
     onTelemetry: ({ type }) => {
       if (type === 'event.delivered') delivered += 1

@@ -5,6 +5,7 @@ import { freshPostgresUrl } from '../support/databases.ts'
 import { byLevel } from '../support/level.ts'
 import { assertProtected } from '../support/seeds.ts'
 import { stressEvents } from './events.ts'
+import { every } from './every.ts'
 import { scenario } from './world/events.sim.ts'
 import { stressSystem } from './world/system.ts'
 
@@ -16,9 +17,9 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
     keys: 10,
     writers: 16,
     pauseMsMax: 8,
-    failureRate: 0.05,
+    shouldRollBack: every(20),
     savepoints: true,
-    lossRate: 0.02,
+    shouldLoseResponse: every(20),
     restartMs: 300,
     heldOpen: true,
   })

@@ -21,7 +21,7 @@ export interface StressOptions extends WriterOptions {
   /** The name prefix of the two databases, which must not exist yet. */
   readonly name: string
   readonly writers: number
-  readonly lossRate: number
+  readonly shouldLoseResponse: () => boolean
   /** The interval between relay restarts, in milliseconds. 0 disables restarts. */
   readonly restartMs: number
   /**
@@ -64,7 +64,7 @@ export async function stressEvents(options: StressOptions): Promise<StressReport
     url: options.url,
     name: options.name,
     poolSize: options.writers + 12,
-    lossRate: options.lossRate,
+    shouldLoseResponse: options.shouldLoseResponse,
     onTelemetry: (event) => {
       if (event.type === 'event.delivered') lags.push(event.lagMs)
       if (event.type === 'event.delivery_failed') undelivered += 1

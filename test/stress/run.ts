@@ -21,6 +21,7 @@ import { runInNewContext } from 'node:vm'
 import { startPostgres } from '../support/postgres-server.ts'
 import { stressBacklog } from './backlog.ts'
 import { stressEvents } from './events.ts'
+import { every } from './every.ts'
 import { stressKills } from './kills.ts'
 import { stressSnapshot } from './snapshot.ts'
 
@@ -69,17 +70,17 @@ async function events(url: string): Promise<boolean> {
   const faults = values['no-faults']
     ? {
         pauseMsMax: 0,
-        failureRate: 0,
+        shouldRollBack: () => false,
         savepoints: false,
-        lossRate: 0,
+        shouldLoseResponse: () => false,
         restartMs: 0,
         heldOpen: false,
       }
     : {
         pauseMsMax: 8,
-        failureRate: 0.05,
+        shouldRollBack: every(20),
         savepoints: true,
-        lossRate: 0.01,
+        shouldLoseResponse: every(100),
         restartMs: 2_000,
         heldOpen: true,
       }

@@ -39,7 +39,7 @@ export async function stressSnapshot(url: string, minutes: number): Promise<Snap
     url,
     name: 'snapshot',
     poolSize: 12,
-    lossRate: 0,
+    shouldLoseResponse: () => false,
     onTelemetry: (event) => {
       if (event.type === 'event.delivered') delivered += 1
       if (event.type === 'error' && event.code === 'HF_DB_LONG_TRANSACTION')

@@ -97,8 +97,8 @@ export interface StressSystemOptions {
   /** The name prefix of the two databases. */
   readonly name: string
   readonly poolSize: number
-  /** The fraction of responses that are lost after the consumer has committed. */
-  readonly lossRate: number
+  /** Called after the consumer has committed. The response is lost if it returns true. */
+  readonly shouldLoseResponse: () => boolean
   readonly onTelemetry: (telemetry: TelemetryEvent) => void
   /** Populates the source database before the relay starts. */
   readonly before?: (source: Database) => Promise<void>
@@ -106,7 +106,7 @@ export interface StressSystemOptions {
 
 /** Creates and migrates both databases, then starts the consumer and the relay. */
 export async function startStressSystem(options: StressSystemOptions): Promise<StressSystem> {
-  const { url, name, poolSize, lossRate, onTelemetry } = options
+  const { url, name, poolSize, shouldLoseResponse, onTelemetry } = options
   const sourceUrl = await ensureDatabase(url, `${name}_writers`)
   const source = await openAndMigrate(sourceUrl, poolSize, SOURCE_SCHEMA)
   await options.before?.(source)
@@ -124,7 +124,7 @@ export async function startStressSystem(options: StressSystemOptions): Promise<S
       writersService,
       source,
       onTelemetry,
-      createLossySender((request) => consumer.handle(request), lossRate),
+      createLossySender((request) => consumer.handle(request), shouldLoseResponse),
     ),
     wake: () => running.wake(),
   }
@@ -196,7 +196,7 @@ function createWorld(send: Network['send']): World {
 /** Creates a sender that delivers every request to the consumer and drops some of the responses. */
 function createLossySender(
   handle: ReturnType<typeof createServiceServer>['handle'],
-  lossRate: number,
+  shouldLoseResponse: () => boolean,
 ): Network['send'] {
   return async (_, { method, path, headers, body, signal }) => {
     const response = await handle({
@@ -206,7 +206,7 @@ function createLossySender(
       readBody: async () => body ?? new Uint8Array(),
       signal,
     })
-    if (nodeRandom.float() >= lossRate) return response
+    if (!shouldLoseResponse()) return response
     throw new HoldfastError('HF_CONNECTION_LOST', {
       detail: 'the stress test dropped this response',
     })

@@ -29,7 +29,8 @@ export interface WriterOptions {
   readonly keys: number
   /** The longest pause in a transaction, in milliseconds. 0 disables pauses. */
   readonly pauseMsMax: number
-  readonly failureRate: number
+  /** Each transaction calls this before it commits, and rolls back if it returns true. */
+  readonly shouldRollBack: () => boolean
   readonly savepoints: boolean
 }
 
@@ -147,8 +148,7 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
         })
         for (const { text, params } of early) await tx.query(text, params)
         await pause(options)
-        if (nodeRandom.float() < options.failureRate)
-          throw new IntentionalRollback('rolled back on purpose')
+        if (options.shouldRollBack()) throw new IntentionalRollback('rolled back on purpose')
         return value
       }),
     close: () => database.close(),
