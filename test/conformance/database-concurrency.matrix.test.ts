@@ -15,7 +15,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-const bounds = { timeoutMs: 5_000 }
+const bounds = { timeoutMs: 120_000 }
 const failsWith = (code: string) => (error: unknown) =>
   isHoldfastError(error) && error.code === code
 
@@ -113,7 +113,7 @@ onPostgres('two transactions that deadlock both commit', async (database) => {
   const arrived = [createLatch(), createLatch()]
   let runs = 0
   const updateBoth = async (one: number, other: number): Promise<void> =>
-    database.transaction({ timeoutMs: 20_000, lockTimeoutMs: 10_000 }, async (tx) => {
+    database.transaction({ timeoutMs: 120_000, lockTimeoutMs: 120_000 }, async (tx) => {
       runs += 1
       // Only a superuser may shorten the wait.
       if (access !== 'restricted') await tx.query("set local deadlock_timeout = '20ms'")

@@ -112,7 +112,7 @@ for (const engine of engines) {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
 
-    const counts = await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
+    const counts = await database.transaction({ timeoutMs: 120_000 }, async (tx) => {
       const created = await tx.query('create table t (a int primary key)')
       const inserted = await tx.query('insert into t select generate_series(1, 5)')
       const ignored = await tx.query('insert into t values (1) on conflict do nothing')

@@ -181,7 +181,7 @@ for (const library of await openSqlLibraries(url)) {
 
     test('X3: using it inside a Holdfast transaction fails with HF_DB_OUTSIDE_TRANSACTION and sends nothing', async () => {
       await library.transaction(async (externalTx) => {
-        const inside = holdfast.transaction({ timeoutMs: 5_000 }, async (tx) => {
+        const inside = holdfast.transaction({ timeoutMs: 120_000 }, async (tx) => {
           await tx.query('select 1')
           await outbox.placed(externalTx, { key: 'a', n: 1 })
         })

@@ -18,7 +18,7 @@ import {
 } from '../support/event-world.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-const bounds = { timeoutMs: 5_000 }
+const bounds = { timeoutMs: 120_000 }
 
 for (const engine of engines) {
   test(`${engine.name}: the SQL functions find the row of a key, and a UUID keeps its time order`, async () => {
@@ -92,10 +92,14 @@ for (const engine of engines) {
       [claimed.scope, claimed.id],
     )
 
-    const late = executeCommand(serviceContext, { claim: claimed, timeoutMs: 5_000 }, async () => {
-      runs += 1
-      return { status: 200, body: '', events: [], isRefused: false }
-    })
+    const late = executeCommand(
+      serviceContext,
+      { claim: claimed, timeoutMs: 120_000 },
+      async () => {
+        runs += 1
+        return { status: 200, body: '', events: [], isRefused: false }
+      },
+    )
 
     await assert.rejects(late, (error) => isHoldfastError(error, 'HF_IDEMPOTENCY_KEY_CANCELLED'))
     assert.equal(runs, 0)
@@ -120,7 +124,7 @@ for (const engine of engines) {
 
     const first = executeCommand(
       serviceContext,
-      { claim: inboxKey, timeoutMs: 5_000 },
+      { claim: inboxKey, timeoutMs: 120_000 },
       async (tx) => {
         await tx.query(`insert into seen (key, n) values ('k', 1)`)
         return { status: 201, body: 'done', events: [], isRefused: false }

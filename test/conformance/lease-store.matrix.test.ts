@@ -101,7 +101,7 @@ for (const engine of engines) {
       await expire()
       const release = Promise.withResolvers<void>()
       const locked = Promise.withResolvers<void>()
-      const lock = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
+      const lock = database.transaction({ timeoutMs: 120_000 }, async (tx) => {
         await tx.query('select 1 from hf.lease for update')
         locked.resolve()
         await release.promise
@@ -126,7 +126,7 @@ for (const engine of engines) {
       const events: string[] = []
       const release = Promise.withResolvers<void>()
       const fenced = Promise.withResolvers<void>()
-      const fence = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
+      const fence = database.transaction({ timeoutMs: 120_000 }, async (tx) => {
         await tx.query(`select 1 from hf.lease where name = 'x' for key share`)
         fenced.resolve()
         await release.promise

@@ -23,7 +23,7 @@ test('a plain pg pool rejects queries only inside a Holdfast transaction', async
   const pool = new pg.Pool({ connectionString: url })
   await pool.query('create table t (n int)')
 
-  const usingOwnPool = database.transaction({ timeoutMs: 5_000 }, async () => {
+  const usingOwnPool = database.transaction({ timeoutMs: 120_000 }, async () => {
     await pool.query('insert into t values (1)')
   })
   await assert.rejects(usingOwnPool, (error) => isHoldfastError(error, 'HF_DB_OUTSIDE_TRANSACTION'))

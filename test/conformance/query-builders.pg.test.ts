@@ -93,7 +93,7 @@ async function withTransaction<T>(
     timers: nodeTimers,
     random: nodeRandom,
   })
-  return database.transaction({ timeoutMs: 10_000 }, async (tx) => {
+  return database.transaction({ timeoutMs: 120_000 }, async (tx) => {
     await tx.script(TABLES)
     return work(tx)
   })

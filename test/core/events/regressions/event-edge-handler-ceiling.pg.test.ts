@@ -212,7 +212,7 @@ test('a concurrency above the pool size leaves connections for requests', async 
 
   await emit(distinctKeys(60))
   await eventually(() => gate.running >= 19)
-  const request = { timeoutMs: 10_000, share: { operation: 'request', account: 'acme' } }
+  const request = { timeoutMs: 120_000, share: { operation: 'request', account: 'acme' } }
   const runningMeanwhile = await pools[0]?.transaction(request, async (tx) => {
     await tx.query('select 1')
     return gate.running

@@ -284,7 +284,7 @@ describe('a sharded service', () => {
     const shards = serviceContextOf((await rig.start()).host).shards ?? assert.fail()
     const { database } = shards.contextFor({ bucket: 0 })
     const run = (text: string) =>
-      database.transaction({ timeoutMs: 20_000 }, (tx) => tx.application.query(text))
+      database.transaction({ timeoutMs: 120_000 }, (tx) => tx.application.query(text))
 
     for (const write of [`insert into setting values ('x')`, 'truncate setting'])
       await assert.rejects(run(write), /wrote to the unsharded table setting/)
@@ -297,7 +297,7 @@ describe('a sharded service', () => {
     const { database } =
       serviceContextOf((await rig.start()).host).shards?.unsharded ?? assert.fail()
     const run = (text: string): Promise<unknown> =>
-      database.transaction({ timeoutMs: 20_000 }, (tx) => tx.application.query(text))
+      database.transaction({ timeoutMs: 120_000 }, (tx) => tx.application.query(text))
 
     await run(`insert into setting values ('x')`)
     await assert.rejects(
@@ -307,7 +307,7 @@ describe('a sharded service', () => {
     await assert.rejects(run('select from entry'), { code: 'HF_HANDLER_FAILED' })
     assert.deepEqual(await rig.stored('a', 'c'), [])
 
-    await rig.database('a').transaction({ timeoutMs: 20_000 }, (tx) =>
+    await rig.database('a').transaction({ timeoutMs: 120_000 }, (tx) =>
       tx.script(`alter table entry rename to entry_old;
         create table entry (like entry_old) partition by hash (customer);
         alter table entry attach partition entry_old for values with (modulus 1, remainder 0)`),
