@@ -1,7 +1,15 @@
-/** The bank with the production entry point of `docs/operate/deploy.md`. */
+/** The bank in production. SIGUSR2 ends its shutdown delay, so that a test can set the delay to minutes. */
+import { once } from 'node:events'
 import { serve } from 'holdfast/node'
 import { banking } from '../../examples/bank/system.ts'
+import { ShutdownDelay } from '../../packages/holdfast/src/host/shutdown-delay.ts'
+
+// oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver below.
+const { wait } = ShutdownDelay.prototype
+ShutdownDelay.prototype.wait = async function waitOrSkip(delayMs) {
+  await Promise.race([wait.call(this, delayMs), once(process, 'SIGUSR2')])
+}
 
 const running = await serve(banking)
-for (const signal of ['SIGTERM', 'SIGINT'] as const)
-  process.once(signal, () => void running.drain())
+// The timer of a delay that was ended early would keep the process alive.
+process.once('SIGTERM', () => void running.drain().then(() => process.exit()))

@@ -18,13 +18,18 @@ import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 /** How many more requests nginx balances over an instance after its readiness has failed. */
 const LAG_REQUESTS = 12
 
+/** The test ends the delay when nginx has removed the instance. */
+const SHUTDOWN_DELAY_MS = 300_000
+
 class Instance implements Disposable {
   readonly port: number
+  readonly #delayMs: number
   readonly #environment: NodeJS.ProcessEnv
   #process: ChildProcess | undefined
 
   constructor(port: number, url: string, delayMs: number) {
     this.port = port
+    this.#delayMs = delayMs
     this.#environment = {
       ...COMPILE_CACHE,
       NODE_ENV: 'production',
@@ -60,6 +65,10 @@ class Instance implements Disposable {
     assert.ok(this.#process)
     this.#process.kill('SIGTERM')
     return (await once(this.#process, 'exit'))[0]
+  }
+
+  endShutdownDelay(): void {
+    if (this.#delayMs > 0) this.#process?.kill('SIGUSR2')
   }
 
   [Symbol.dispose](): void {
@@ -124,6 +133,7 @@ async function stop(instance: Instance, other: Instance, nginx: Nginx, load: Loa
   }, 'readiness fails')
   await load.waitForMore()
   await nginx.setUpstreams([other.port])
+  instance.endShutdownDelay()
   assert.equal(await exited, 0)
   return probe
 }
@@ -147,8 +157,7 @@ test('without the shutdown delay, nginx returns 502 while an instance stops', as
 
 test('with the shutdown delay, a rolling restart fails no request', async () => {
   await using stack = new AsyncDisposableStack()
-  // The steps within the delay take about 0.3 seconds on an idle machine.
-  const { url, first, second, nginx, load } = await startBank(stack, 8_000)
+  const { url, first, second, nginx, load } = await startBank(stack, SHUTDOWN_DELAY_MS)
 
   for (const instance of byLevel({ push: [first], full: [first, second] })) {
     const other = instance === first ? second : first

@@ -10,6 +10,7 @@ import { type Database, openDatabase } from '../../packages/holdfast/src/db/inde
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { ManualWorld } from '../support/manual-world.ts'
 import { startRecordingProxy } from '../support/recording-proxy.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
@@ -18,9 +19,9 @@ const bounds = { timeoutMs: 120_000 }
 /**
  * Simulates two processes with one connection each, and creates the table `t (a int primary key)`.
  */
-async function openTwoDatabases(): Promise<readonly [Database, Database]> {
+async function openTwoDatabases(ownWorld = world): Promise<readonly [Database, Database]> {
   const url = await freshPostgresUrl()
-  const open = (): Database => openDatabase(connectPostgres({ url, poolSize: 1 }), world)
+  const open = (): Database => openDatabase(connectPostgres({ url, poolSize: 1 }), ownWorld)
   const both = [open(), open()] as const
   await both[0].query('create table t (a int primary key)')
   return both
@@ -252,19 +253,24 @@ test('a parameter that cannot be converted commits nothing, and leaves the state
 })
 
 test('a long list of deferred statements stops soon after the deadline', async () => {
-  const [database, other] = await openTwoDatabases()
+  const manual = new ManualWorld()
+  const [database, other] = await openTwoDatabases({
+    ...world,
+    clock: manual.clock,
+    timers: manual.timers,
+  })
   await other.query('create sequence started')
 
   const slow = database.transaction({ timeoutMs: 1_000 }, async (tx) => {
-    await tx.query('insert into t values (1)')
+    tx.application.defer('insert into t values (1)')
     for (let n = 0; n < 40; n += 1) tx.application.defer(`select nextval('started'), pg_sleep(0.2)`)
+    // The client's deadline passes as soon as it has sent the statements, so only the server can stop them.
+    void manual.advance(1_000)
   })
 
   await assert.rejects(slow, { effect: 'unknown' })
-  // This waits for the transaction, and fails if that has committed.
-  await other.transaction({ timeoutMs: 30_000, lockTimeoutMs: 30_000 }, (tx) =>
-    tx.query('insert into t values (1)'),
-  )
+  // This waits for the pool's only connection, and fails if the transaction has committed.
+  await database.transaction(bounds, (tx) => tx.query('insert into t values (1)'))
   const { rows } = await other.query<{ n: number }>('select last_value::int as n from started')
   assert.ok(rows[0] !== undefined && rows[0].n <= 12, `${rows[0]?.n} statements started`)
   await Promise.all([database.close(), other.close()])

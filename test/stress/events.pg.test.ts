@@ -10,7 +10,7 @@ import { scenario } from './world/events.sim.ts'
 import { stressSystem } from './world/system.ts'
 
 test('S1 to S4: under stress, no event is lost, duplicated, delivered after a rollback or reordered', async () => {
-  const { lost, duplicates, phantoms, inversions, rolledBack } = await stressEvents({
+  const { lost, duplicates, phantoms, inversions, rolledBack, restarts } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
     events: byLevel({ push: 200, full: 1_500 }),
@@ -20,7 +20,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
     shouldRollBack: every(20),
     savepoints: true,
     shouldLoseResponse: every(20),
-    restartMs: 300,
+    shouldRestart: every(60),
     heldOpen: true,
   })
 
@@ -29,6 +29,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
     { lost: 0, duplicates: 0, phantoms: 0, inversions: 0 },
   )
   assert.ok(rolledBack > 0, 'some transactions were rolled back')
+  assert.ok(restarts > 0, 'the relay was restarted')
 })
 
 test('S1 to S4: the invariants hold under injected faults with two relays and two consumers', async () => {

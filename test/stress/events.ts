@@ -22,8 +22,8 @@ export interface StressOptions extends WriterOptions {
   readonly name: string
   readonly writers: number
   readonly shouldLoseResponse: () => boolean
-  /** The interval between relay restarts, in milliseconds. 0 disables restarts. */
-  readonly restartMs: number
+  /** Called for each delivered event. The relay is restarted if it returns true. */
+  readonly shouldRestart: () => boolean
   /**
    * Keeps two transactions open for the whole run: one in the source database and one in another
    * database.
@@ -38,6 +38,7 @@ export interface StressOptions extends WriterOptions {
 export interface StressReport {
   readonly events: number
   readonly rolledBack: number
+  readonly restarts: number
   readonly lost: number
   readonly duplicates: number
   readonly phantoms: number
@@ -59,15 +60,19 @@ const STALL_TIMEOUT_MS = 60_000
 
 export async function stressEvents(options: StressOptions): Promise<StressReport> {
   const lags: number[] = []
+  const restarts: Promise<void>[] = []
+  let isStopping = false
   let undelivered = 0
-  const running = await startStressSystem({
+  const running: StressSystem = await startStressSystem({
     url: options.url,
     name: options.name,
     poolSize: options.writers + 12,
     shouldLoseResponse: options.shouldLoseResponse,
     onTelemetry: (event) => {
-      if (event.type === 'event.delivered') lags.push(event.lagMs)
       if (event.type === 'event.delivery_failed') undelivered += 1
+      if (event.type !== 'event.delivered') return
+      lags.push(event.lagMs)
+      if (!isStopping && options.shouldRestart()) restarts.push(running.restart())
     },
   })
   try {
@@ -84,6 +89,7 @@ export async function stressEvents(options: StressOptions): Promise<StressReport
     return {
       ...written,
       ...violations,
+      restarts: restarts.length,
       stuck,
       undelivered,
       writtenMs: Math.round(writtenMs),
@@ -93,6 +99,8 @@ export async function stressEvents(options: StressOptions): Promise<StressReport
       lagP99Ms: Math.round(ordered[Math.floor(ordered.length * 0.99)] ?? 0),
     }
   } finally {
+    isStopping = true
+    await Promise.all(restarts)
     await running.stop()
   }
 }
@@ -102,26 +110,9 @@ async function writeAll(
   options: StressOptions,
   written: WriteTotals,
 ): Promise<void> {
-  const end = new AbortController()
-  const restarts = restartUntil(running, options.restartMs, end.signal)
-  const all = Array.from({ length: options.writers }, () =>
-    write(running.serviceContext, options, written),
+  await Promise.all(
+    Array.from({ length: options.writers }, () => write(running.serviceContext, options, written)),
   )
-  await Promise.all(all)
-  end.abort()
-  await restarts
-}
-
-async function restartUntil(
-  running: StressSystem,
-  everyMs: number,
-  end: AbortSignal,
-): Promise<void> {
-  if (everyMs === 0) return
-  while (!end.aborted) {
-    await sleep(nodeTimers, everyMs, end).catch(() => undefined)
-    if (!end.aborted) await running.restart()
-  }
 }
 
 /** Runs `work` while a write transaction is open in each of the databases. */

@@ -73,7 +73,7 @@ async function events(url: string): Promise<boolean> {
         shouldRollBack: () => false,
         savepoints: false,
         shouldLoseResponse: () => false,
-        restartMs: 0,
+        shouldRestart: () => false,
         heldOpen: false,
       }
     : {
@@ -81,7 +81,7 @@ async function events(url: string): Promise<boolean> {
         shouldRollBack: every(20),
         savepoints: true,
         shouldLoseResponse: every(100),
-        restartMs: 2_000,
+        shouldRestart: every(1_000),
         heldOpen: true,
       }
   const report = await stressEvents({

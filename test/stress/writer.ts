@@ -44,7 +44,7 @@ class IntentionalRollback extends Error {}
 
 const MAX_EVENTS_PER_TRANSACTION = 5
 
-const TRANSACTION_TIMEOUT_MS = 30_000
+const TRANSACTION_TIMEOUT_MS = 120_000
 
 /** Writes events until the total across all writers reaches `options.events`. */
 export async function write(

@@ -1,6 +1,7 @@
 /** A temporary nginx that balances requests over upstream ports. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { chmod, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -31,27 +32,28 @@ export async function startNginx(
   const origin = `http://127.0.0.1:${port}`
   const file = join(directory, 'nginx.conf')
   const write = async (ports: readonly number[]): Promise<void> => {
-    await writeFile(`${file}.new`, configuration(site(port, ports), port + 1, ports))
+    await writeFile(`${file}.new`, configuration(site(port, ports), port + 1))
     await rename(`${file}.new`, file)
   }
-  const waitUntilUsed = (ports: readonly number[]): Promise<void> =>
+  const readWorkerPid = (): Promise<string> =>
     eventually(async () => {
       const init = { headers: { connection: 'close' } }
-      const response = await fetch(`http://127.0.0.1:${port + 1}`, init).catch(() => undefined)
-      return (await response?.text()) === ports.join()
+      return (await fetch(`http://127.0.0.1:${port + 1}`, init)).text()
     }, 'nginx has loaded its configuration')
   await write(upstreams)
   const nginx = spawn(program, ['-p', directory, '-c', file, '-e', 'stderr'], { stdio: 'ignore' })
   const exited = once(nginx, 'exit')
   const stop = (): void => void nginx.kill('SIGTERM')
   process.once('exit', stop)
-  await waitUntilUsed(upstreams)
+  await readWorkerPid()
   return {
     origin,
     async setUpstreams(ports) {
+      const previousPid = await readWorkerPid()
       await write(ports)
       nginx.kill('SIGHUP')
-      await waitUntilUsed(ports)
+      // Until it exits, the previous worker can still send requests to the previous upstreams.
+      await eventually(() => !existsSync(`/proc/${previousPid}`), 'the previous worker has exited')
     },
     async [Symbol.asyncDispose]() {
       process.off('exit', stop)
@@ -62,7 +64,7 @@ export async function startNginx(
   }
 }
 
-function configuration(site: string, statusPort: number, upstreams: readonly number[]): string {
+function configuration(site: string, statusPort: number): string {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   return `
     daemon off;
@@ -73,7 +75,7 @@ function configuration(site: string, statusPort: number, upstreams: readonly num
       ${temporary.map((each) => `${each}_temp_path ${each};`).join(' ')}
       server {
         listen 127.0.0.1:${statusPort};
-        return 200 '${upstreams.join()}';
+        return 200 $pid;
       }
       ${site}
     }`

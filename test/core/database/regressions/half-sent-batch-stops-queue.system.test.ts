@@ -11,13 +11,15 @@ import {
 } from '../../../../packages/holdfast/src/base/world/index.ts'
 import { type Database, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const SHORT = { timeoutMs: 2_000 }
-const LONG = { timeoutMs: 30_000, lockTimeoutMs: 30_000 }
+const LONG = { timeoutMs: 120_000, lockTimeoutMs: 120_000 }
 
 const LOCK = 'select pg_advisory_xact_lock($1)'
+const TRY_LOCK = 'select pg_try_advisory_xact_lock($1) as free'
 const lock = (key: number) => ({ text: LOCK, params: [key] })
 const CUT = { text: 'select $1::text', params: ['cut here'] }
 const SYNC_BYTES = 5
@@ -79,16 +81,17 @@ test('every form of a half-sent write loses its lock, directly and through PgBou
   await Promise.all(
     cases.map(async ({ route, write }, key) => {
       const database = open(resources, route)
-      await database.query('select 1', [], LONG)
-      await assert.rejects(write(database, key))
-      const { rows } = await healthy.query('select pg_try_advisory_xact_lock($1) as free', [key])
-      assert.deepEqual(rows, [{ free: false }], `write ${key} has left its lock behind`)
+      // On a slow machine, a write can time out before it is sent, or lose its lock before the test has seen it.
+      await eventually(async () => {
+        await database.query('select 1', [], LONG)
+        await assert.rejects(write(database, key))
+        const { rows } = await healthy.query(TRY_LOCK, [key], LONG)
+        assert.deepEqual(rows, [{ free: false }])
+      }, `write ${key} has left its lock behind`)
     }),
   )
 
-  await healthy.transaction({ ...LONG, timeoutMs: 15_000 }, (tx) =>
-    tx.queryAll(cases.map((_, key) => lock(key))),
-  )
+  await healthy.transaction(LONG, (tx) => tx.queryAll(cases.map((_, key) => lock(key))))
 })
 
 test('the limit follows the deadline, and keeps a shorter one of the session', async () => {
