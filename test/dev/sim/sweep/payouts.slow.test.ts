@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { sweep } from 'holdfast-dev/sim'
 import { scenario } from '../../../../examples/payouts/payouts.sim.ts'
-import { byLevel } from '../../../support/level.ts'
+import { byLevel, isFull } from '../../../support/level.ts'
 import { sweepSome } from './sweep-some.ts'
 
 /** Returns the folder of a copy with one change in `jobs.ts`. */
@@ -37,22 +37,27 @@ test('the example has no finding, and its setup has at most 25 lines', async () 
   )
 })
 
-test('the quoted token replays the double payout in a worker process, with the quoted output', async (t) => {
-  const folder = copyExample(t, 'cents }, idempotencyKey', 'cents }, crypto.randomUUID()')
-  const quoted = ['README.md', 'docs/test/sweep.md'].flatMap((page) =>
-    (
-      /^FAIL a large payout[^]*?(?=\n```)/m.exec(readFileSync(page, 'utf8'))?.[0] ??
-      assert.fail(page)
-    ).split('\n'),
-  )
-  const [replay = ''] = /sweep\.\S+/.exec(quoted.join('\n')) ?? []
+// On a push, `replay.slow.test.ts` replays a token, and `simulator-passes-a-double-payout` finds this bug.
+if (isFull)
+  test('the quoted token replays the double payout in a worker process, with the quoted output', async (t) => {
+    const folder = copyExample(t, 'cents }, idempotencyKey', 'cents }, crypto.randomUUID()')
+    const quoted = ['README.md', 'docs/test/sweep.md'].flatMap((page) =>
+      (
+        /^FAIL a large payout[^]*?(?=\n```)/m.exec(readFileSync(page, 'utf8'))?.[0] ??
+        assert.fail(page)
+      ).split('\n'),
+    )
+    const [replay = ''] = /sweep\.\S+/.exec(quoted.join('\n')) ?? []
 
-  await assert.rejects(sweep(join(folder, 'payouts.sim.ts'), { replay }), ({ message }: Error) => {
-    const missing = quoted.filter((line) => !line.includes(replay) && !message.includes(line))
-    assert.deepEqual(missing, [], message)
-    return true
+    await assert.rejects(
+      sweep(join(folder, 'payouts.sim.ts'), { replay }),
+      ({ message }: Error) => {
+        const missing = quoted.filter((line) => !line.includes(replay) && !message.includes(line))
+        assert.deepEqual(missing, [], message)
+        return true
+      },
+    )
   })
-})
 
 test('a release that renames a step is refused, in the words of the README', async (t) => {
   const previous = scenario.programs?.['app'] ?? assert.fail()
