@@ -24,6 +24,10 @@ const SETTINGS = [
   // Otherwise the speed of the machine would decide whether a test's tables are analyzed.
   'autovacuum_naptime=1h',
   'jit=off',
+  // Creating and dropping a database reads the header of every buffer.
+  'shared_buffers=32MB',
+  // Otherwise each session would load it.
+  'shared_preload_libraries=plpgsql',
   // Creating and dropping a database forces a checkpoint, after which each changed page would be logged in full.
   'full_page_writes=off',
   'wal_init_zero=off',

@@ -17,6 +17,16 @@ export const OPTIMIZING_NODE_FLAGS: readonly string[] = [
  */
 export const SOURCE_NODE_FLAGS: readonly string[] = [...OPTIMIZING_NODE_FLAGS, '--liftoff-only']
 
+/**
+ * For the runner's processes. By default, V8 collects the whole heap after every few snapshots of PGlite, which takes a
+ * tenth of the slow suite's time. It also discards the code that one file has not used, which the next compiles again.
+ */
+export const GARBAGE_COLLECTOR_FLAGS: readonly string[] = [
+  '--external-memory-accounted-in-global-limit',
+  '--no-flush-bytecode',
+  '--no-memory-reducer',
+]
+
 export const RUNTIME_SOURCES = new URL('../../packages/holdfast/src/', import.meta.url).href
 
 export const BUNDLE_FOLDER = new URL('../../node_modules/.cache/bundle/', import.meta.url).href

@@ -8,7 +8,11 @@
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import { OPTIMIZING_NODE_FLAGS, SOURCE_NODE_FLAGS } from '../../test/support/node-options.ts'
+import {
+  GARBAGE_COLLECTOR_FLAGS,
+  OPTIMIZING_NODE_FLAGS,
+  SOURCE_NODE_FLAGS,
+} from '../../test/support/node-options.ts'
 
 /** One run of one file. */
 export interface Job {
@@ -48,6 +52,12 @@ export interface FileReport extends Omit<Result, 'label' | 'wallMs'> {
 /** Many tests start the CLI from its TypeScript sources. With a cache, that takes half the time. */
 const NODE_COMPILE_CACHE = fileURLToPath(new URL('../../node_modules/.cache/node', import.meta.url))
 
+/** By default, glibc returns a PostgreSQL session's memory to the kernel after each large plan. See mallopt(3). */
+const MALLOC_SETTINGS = {
+  MALLOC_TOP_PAD_: String(16 * 2 ** 20),
+  MALLOC_MMAP_THRESHOLD_: String(32 * 2 ** 20),
+}
+
 const FILE_TIMEOUT_MS = 20 * 60_000
 /** Covers the removal of several hundred test databases, which takes minutes on a loaded machine. */
 const EXIT_TIMEOUT_MS = 5 * 60_000
@@ -84,9 +94,15 @@ function runProcess(
   const reporter = new URL('./reporter.ts', import.meta.url)
   const flags = first.isOptimized === true ? OPTIMIZING_NODE_FLAGS : SOURCE_NODE_FLAGS
   const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
-    execArgv: [...flags, `--test-reporter=${reporter.href}`],
+    execArgv: [...flags, ...GARBAGE_COLLECTOR_FLAGS, `--test-reporter=${reporter.href}`],
     // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.
-    env: { NODE_COMPILE_CACHE, ...process.env, ...first.env, NODE_TEST_CONTEXT: undefined },
+    env: {
+      NODE_COMPILE_CACHE,
+      ...MALLOC_SETTINGS,
+      ...process.env,
+      ...first.env,
+      NODE_TEST_CONTEXT: undefined,
+    },
   })
   let current: Job | undefined = first
   let startedMs = performance.now()
