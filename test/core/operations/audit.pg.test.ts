@@ -33,7 +33,7 @@ test('every changing operation has a case', () => {
 for (const isSharded of [false, true]) {
   for (const route of ['command line', 'admin API']) {
     // A push checks the command line with shards, and a service without shards through the API.
-    if (!isFull && !isSharded && route === 'command line') continue
+    if (!isFull && isSharded !== (route === 'command line')) continue
     test(`the ${route} audits each change once, ${isSharded ? 'with' : 'without'} shards`, async (t) => {
       await using started = await startOffice(isSharded)
       const { office, databases } = started

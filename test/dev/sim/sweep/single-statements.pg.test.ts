@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'
 import { engines, pglite } from '../../../support/databases.ts'
+import { isFull } from '../../../support/level.ts'
 import { sweepSome } from './sweep-some.ts'
 
 const database = engines.includes(pglite) ? 'pglite' : 'postgres'
@@ -23,12 +24,16 @@ function sweepTwoGuests(statements: readonly string[], wanted = /2\) arrives/) {
 
 const TAKE_IF_FREE = 'insert into seats select $1::text where not exists (select from seats)'
 
-for (const [place, statements] of Object.entries({
+const CHECKS = {
   'a subquery': [TAKE_IF_FREE],
-  'a subquery in a transaction': ['begin', TAKE_IF_FREE, 'commit'],
-  'a function': ['select take_seat($1)'],
-  'a trigger': ['insert into tables values ($1)'],
-})) {
+  ...(isFull && {
+    'a subquery in a transaction': ['begin', TAKE_IF_FREE, 'commit'],
+    'a function': ['select take_seat($1)'],
+    'a trigger': ['insert into tables values ($1)'],
+  }),
+}
+
+for (const [place, statements] of Object.entries(CHECKS)) {
   test(`two guests both pass the check of ${place}`, async () => {
     const { findings } = await sweepTwoGuests(statements)
 
