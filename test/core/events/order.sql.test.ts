@@ -110,7 +110,8 @@ for (const engine of engines) {
 
     test('with two relays, each partition is sent in order by one relay at a time', async () => {
       const world = manualWorld()
-      const broker = recordingBroker()
+      const mayDeliver = Promise.withResolvers<void>()
+      const broker = recordingBroker(() => mayDeliver.promise)
       const one = relays.start(broker, world)
       relays.start(broker, world)
 
@@ -121,6 +122,8 @@ for (const engine of engines) {
           ['a', 'b', 'c', 'd', 'e'].map((key) => ({ key, n })),
         )
       }
+      // The events stay in the outbox until both relays have polled it.
+      world.timers.after(2_000, mayDeliver.resolve)
       await until(world, async () => (await outboxSize(database)) === 0)
 
       for (const key of ['a', 'b', 'c', 'd', 'e']) {
