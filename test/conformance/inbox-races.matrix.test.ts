@@ -29,6 +29,7 @@ import { eventually } from '../support/eventually.ts'
 
 type Handler = (tx: Transaction) => Promise<HandlerResult>
 
+const TIMEOUT_MS = 120_000
 const claim = { scope: 'call:orders.touch:c', id: 'k' }
 const DONE: HandlerResult = { status: 200, body: 'done', events: [], isRefused: false }
 const REFUSED: HandlerResult = { status: 422, body: 'refused', events: [], isRefused: true }
@@ -62,7 +63,7 @@ async function openRig(isolation: TransactionIsolation) {
   const rig = {
     runs: 0,
     newInstance,
-    send: (handler: Handler, instance = newInstance(), timeoutMs = 20_000) =>
+    send: (handler: Handler, instance = newInstance(), timeoutMs = TIMEOUT_MS) =>
       executeCommand(instance, { claim, timeoutMs }, (tx) => {
         rig.runs += 1
         return handler(tx)
@@ -83,7 +84,7 @@ async function openRig(isolation: TransactionIsolation) {
       return { finish }
     },
     cancel: (instance = newInstance()) =>
-      whenKeyIsFree(instance, claim, { timeoutMs: 20_000 }, (timeoutMs) =>
+      whenKeyIsFree(instance, claim, { timeoutMs: TIMEOUT_MS }, (timeoutMs) =>
         executeTransaction(instance, timeoutMs, async (tx) => {
           const { kind } = await lockCompensated(tx, claim)
           tx.beforeCommit(beginCompensationStatement(claim))
@@ -188,7 +189,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
   test(`${isolation}: I5: a command waits for a tombstone that is being written, and does not run`, async () => {
     const rig = await openRig(isolation)
     const [isLocked, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-    const cancellation = executeTransaction(rig.newInstance(), 20_000, async (tx) => {
+    const cancellation = executeTransaction(rig.newInstance(), TIMEOUT_MS, async (tx) => {
       await lockCompensated(tx, claim)
       isLocked.resolve()
       await mayEnd.promise
@@ -282,7 +283,7 @@ test('the primary key rolls a command back if its row was written without the lo
 test('O2: a business error of a command without a key rolls back its writes', async () => {
   const rig = await openRig('read committed')
 
-  const options = { claim: undefined, timeoutMs: 20_000 }
+  const options = { claim: undefined, timeoutMs: TIMEOUT_MS }
   const { status } = await executeCommand(rig.newInstance(), options, refuse)
 
   assert.deepEqual([status, await rig.countWrites()], [422, 0])

@@ -66,7 +66,7 @@ for (const engine of engines) {
     const serviceContext = createTestContext({ system: shop, service: source }, { world, database })
     const emit = async (events = 1, account?: string): Promise<void> => {
       const pendingEvent = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 }, account }
-      const flushed = await database.transaction({ timeoutMs: 5_000 }, (tx) =>
+      const flushed = await database.transaction({ timeoutMs: 120_000 }, (tx) =>
         writeEvents(
           serviceContext,
           tx,

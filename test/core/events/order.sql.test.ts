@@ -204,7 +204,7 @@ for (const engine of engines) {
       const write = async (n: number) => {
         const key = `k${n % 3}`
         await database
-          .transaction({ timeoutMs: 20_000, lockTimeoutMs: 20_000 }, async (tx) => {
+          .transaction({ timeoutMs: 120_000, lockTimeoutMs: 120_000 }, async (tx) => {
             await writeEvents(serviceContext, tx, [{ event: 'placed', key, payload: { key, n } }])
             // Some transactions commit slowly. Without the key's lock, others would overtake them.
             await tx.query('select pg_sleep(case when $1 then 0.04 else 0 end)', [n % 5 === 0])

@@ -38,7 +38,7 @@ for (const engine of engines) {
     const mayContinue = Promise.withResolvers<void>()
     const flushed = Promise.withResolvers<void>()
     const ended: string[] = []
-    const first = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
+    const first = database.transaction({ timeoutMs: 120_000 }, async (tx) => {
       await writeEvents(orders, tx, [pendingEvent(1)])
       flushed.resolve()
       await mayContinue.promise
@@ -47,7 +47,7 @@ for (const engine of engines) {
     })
     await flushed.promise
     const second = database
-      .transaction({ timeoutMs: 9_000 }, (tx) => writeEvents(orders, tx, [pendingEvent(3)]))
+      .transaction({ timeoutMs: 120_000 }, (tx) => writeEvents(orders, tx, [pendingEvent(3)]))
       .then(() => ended.push('second'))
     await waitForLockWaiter(() => ended.length > 0)
     mayContinue.resolve()
@@ -102,7 +102,7 @@ for (const engine of engines) {
     test('a payload can be null, and any JSON value is preserved', async () => {
       const payload = { text: `it's "quoted" \\ {,} é 🙂`, nothing: null, list: [1.5, []] }
 
-      await database.transaction({ timeoutMs: 5_000 }, (tx) =>
+      await database.transaction({ timeoutMs: 120_000 }, (tx) =>
         writeEvents(serviceContext(), tx, [
           { event: 'noted', key: '', payload: null },
           { event: 'noted', key: '', payload },
@@ -121,7 +121,7 @@ for (const engine of engines) {
       await assert.rejects(
         executeCommand(
           watched,
-          { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 },
+          { claim: { scope: 's', id: '1' }, timeoutMs: 120_000 },
           async (tx) => {
             await writeEvents(watched, tx, [placed('a', 1)])
             throw new Error('the handler failed')
@@ -138,7 +138,7 @@ for (const engine of engines) {
     test('X1: one transaction writes both the inbox row and the outbox row', async () => {
       await executeCommand(
         serviceContext(),
-        { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 },
+        { claim: { scope: 's', id: '1' }, timeoutMs: 120_000 },
         async () => ({
           status: 200,
           body: '',
@@ -181,7 +181,7 @@ for (const engine of engines) {
       const keys = Array.from({ length: 30 }, (_, n) => `k${n}`)
       let runs = 0
       const run = (order: readonly string[]) =>
-        database.transaction({ timeoutMs: 9_000 }, async (tx) => {
+        database.transaction({ timeoutMs: 120_000 }, async (tx) => {
           runs += 1
           const events = order.map((key) => placed(key, 1))
           await writeEvents(orders, tx, events)

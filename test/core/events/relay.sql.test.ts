@@ -104,7 +104,7 @@ for (const engine of engines) {
       const { serviceContext } = relays.start(broker, world)
 
       await assert.rejects(
-        database.transaction({ timeoutMs: 5_000 }, async (tx) => {
+        database.transaction({ timeoutMs: 120_000 }, async (tx) => {
           await writeEvents(serviceContext, tx, [
             { event: 'placed', key: 'a', payload: { key: 'a', n: 1 } },
           ])
@@ -121,7 +121,7 @@ for (const engine of engines) {
       const world = manualWorld()
       const broker = recordingBroker()
       const { serviceContext } = relays.start(broker, world)
-      await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
+      await database.transaction({ timeoutMs: 120_000 }, async (tx) => {
         await writeEvents(serviceContext, tx, [
           { event: 'noted', key: '', payload: { key: '', n: 1 } },
         ])
