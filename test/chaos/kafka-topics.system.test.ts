@@ -33,7 +33,7 @@ import { KafkaCluster, runKafkaClass } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
 import { shardedShop } from '../support/kafka-shop/sharded/system.ts'
 import { declareShop, type Step } from '../support/kafka-shop/system.ts'
-import { byLevel } from '../support/level.ts'
+import { byLevel, isFull } from '../support/level.ts'
 
 let cluster: KafkaCluster
 let admin: Admin
@@ -145,45 +145,48 @@ const NOTHING_WAITS = 'not exists (select from hf.waiting_event)'
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 
-test("Java's console producer writes messages that are consumed, with every codec (platformatic#282)", async () => {
-  await using shop = await deploy('codecs', 2)
-  const codecs = ['gzip', 'snappy', 'lz4', 'zstd']
-  for (const key of codecs)
-    await writeWithJava(
-      'codecs.in',
-      upTo(20).map((n) => ({ key, n })),
-      key,
-    )
-  await shop.start('ledger')
+// Each run of a Java tool takes seconds of CPU time.
+if (isFull)
+  test("Java's console producer writes messages that are consumed, with every codec (platformatic#282)", async () => {
+    await using shop = await deploy('codecs', 2)
+    const codecs = ['gzip', 'snappy', 'lz4', 'zstd']
+    for (const key of codecs)
+      await writeWithJava(
+        'codecs.in',
+        upTo(20).map((n) => ({ key, n })),
+        key,
+      )
+    await shop.start('ledger')
 
-  assert.deepEqual(await shop.seen(80), Object.fromEntries(codecs.map((key) => [key, upTo(20)])))
-})
+    assert.deepEqual(await shop.seen(80), Object.fromEntries(codecs.map((key) => [key, upTo(20)])))
+  })
 
-test("Java's console consumer reads CloudEvents, and keys stay on Java's partitions (kafkajs#1339)", async () => {
-  await using shop = await deploy('java')
-  await createTopic('java.out', 3)
-  const steps = upTo(12).map((n) => ({ key: `clé-${'x'.repeat(n)}`, n }))
-  await writeWithJava('java.out', steps)
-  await shop.start('orders')
-  await shop.stop()
-  await addPartitions('java.out', 5)
-  await shop.start('orders')
-  await shop.send('shipped', steps)
-  await shop.send('placed', [{ key: 'a', n: 1 }])
+if (isFull)
+  test("Java's console consumer reads CloudEvents, and keys stay on Java's partitions (kafkajs#1339)", async () => {
+    await using shop = await deploy('java')
+    await createTopic('java.out', 3)
+    const steps = upTo(12).map((n) => ({ key: `clé-${'x'.repeat(n)}`, n }))
+    await writeWithJava('java.out', steps)
+    await shop.start('orders')
+    await shop.stop()
+    await addPartitions('java.out', 5)
+    await shop.start('orders')
+    await shop.send('shipped', steps)
+    await shop.send('placed', [{ key: 'a', n: 1 }])
 
-  const read = await readWithJava('java.out', 24)
-  for (const step of steps) {
-    const [theirs = [], ours = []] = read.filter((each) => each[2] === step.key)
-    assert.equal(ours[0], theirs[0])
-    assert.match(
-      ours[1] ?? '',
-      /^content-type:application\/json,ce_specversion:1.0,ce_id:[\w-]+,ce_source:\/orders,ce_type:orders.shipped,.*,traceparent:00-/,
-    )
-    assert.deepEqual(JSON.parse(ours[3] ?? ''), step)
-  }
-  const [edge] = await readWithJava('holdfast-java.orders.ledger', 1)
-  assert.equal(JSON.parse(edge?.[3] ?? '').type, 'orders.placed')
-})
+    const read = await readWithJava('java.out', 24)
+    for (const step of steps) {
+      const [theirs = [], ours = []] = read.filter((each) => each[2] === step.key)
+      assert.equal(ours[0], theirs[0])
+      assert.match(
+        ours[1] ?? '',
+        /^content-type:application\/json,ce_specversion:1.0,ce_id:[\w-]+,ce_source:\/orders,ce_type:orders.shipped,.*,traceparent:00-/,
+      )
+      assert.deepEqual(JSON.parse(ours[3] ?? ''), step)
+    }
+    const [edge] = await readWithJava('holdfast-java.orders.ledger', 1)
+    assert.equal(JSON.parse(edge?.[3] ?? '').type, 'orders.placed')
+  })
 
 test('invalid messages and tombstones block only their keys, and a new decoder redrives them', async () => {
   await using shop = await deploy('invalid')

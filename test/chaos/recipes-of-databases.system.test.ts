@@ -9,6 +9,7 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { postgresServers, requireServer } from '../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { effectsIn, finishWork, freshUrls, leaveWork, start } from '../support/in-flight/rig.ts'
+import { isFull } from '../support/level.ts'
 import { column, open, queryInSimulation, shopWith } from '../support/migrating.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { selectSimulatorPrograms, startPostgres } from '../support/postgres-server.ts'
@@ -75,54 +76,60 @@ test('after a restore without a superuser, a paused workflow continues and repea
   await finishWork(urls, 'hf_orders')
 })
 
-test('work continues after pg_upgrade', async () => {
-  // With both versions installed, this upgrades from 14 to 18.
-  const oldest = requireServer('postgresql-14', ...postgresServers())
-  await using old = await createServers(oldest)
-  await using upgraded = await createServers()
-  await old.shell(
-    'initdb -D data -U postgres -A trust -E UTF8 --locale=C --no-sync --data-checksums',
-  )
-  await upgraded.shell(
-    'initdb -D data -U postgres -A trust -E UTF8 --locale=C --no-sync --data-checksums',
-  )
-  const ledger = await freshPostgresUrl()
-  await leaveWork({ orders: await old.start('data'), ledger })
-  await old.stop('data')
+// On a push, `restore.pg.test.ts` continues the work of a database in another cluster.
+if (isFull)
+  test('work continues after pg_upgrade', async () => {
+    // With both versions installed, this upgrades from 14 to 18.
+    const oldest = requireServer('postgresql-14', ...postgresServers())
+    await using old = await createServers(oldest)
+    await using upgraded = await createServers()
+    await old.shell(
+      'initdb -D data -U postgres -A trust -E UTF8 --locale=C --no-sync --data-checksums',
+    )
+    await upgraded.shell(
+      'initdb -D data -U postgres -A trust -E UTF8 --locale=C --no-sync --data-checksums',
+    )
+    const ledger = await freshPostgresUrl()
+    await leaveWork({ orders: await old.start('data'), ledger })
+    await old.stop('data')
 
-  await upgraded.shell(
-    `OLD_BIN=${dirname(oldest)} OLD_DATA=${old.options.cwd}/data NEW_DATA=data\n${recipe(BACKUP, 'pg_upgrade')}`,
-  )
+    await upgraded.shell(
+      `OLD_BIN=${dirname(oldest)} OLD_DATA=${old.options.cwd}/data NEW_DATA=data\n${recipe(BACKUP, 'pg_upgrade')}`,
+    )
 
-  await finishWork({ orders: await upgraded.start('data'), ledger })
-})
-
-test('work continues after a move by logical replication', async (t) => {
-  const old = await startPostgres(['wal_level=logical'])
-  t.after(() => old.stop())
-  const urls = await freshUrls()
-  await (await start({ orders: old.url })).drain()
-  // As on a server that has run for long, its transaction IDs are ahead of those of the target.
-  await queryOnce(
-    old.url,
-    'do $$ begin for n in 1..50000 loop perform pg_current_xact_id(); commit; end loop; end $$',
-  )
-
-  await runShell(recipe(BACKUP, 'create publication'), '.', {
-    OLD_ADMIN_URL: old.url,
-    NEW_ADMIN_URL: urls.orders,
+    await finishWork({ orders: await upgraded.start('data'), ledger })
   })
-  await leaveWork({ ...urls, orders: old.url })
-  await waitForRow(urls.orders, `select from pg_subscription_rel having bool_and(srsubstate = 'r')`)
-  await queryOnce(old.url, `insert into effect values ('last')`)
-  await waitForRow(urls.orders, `select from effect where line = 'last'`)
-  await queryOnce(urls.orders, 'drop subscription everything')
 
-  await finishWork(urls)
-  await using running = await start(urls)
-  await place(running, 'b')
-  await waitForRow(urls.ledger, 'select from effect having count(*) = 6')
-})
+if (isFull)
+  test('work continues after a move by logical replication', async (t) => {
+    const old = await startPostgres(['wal_level=logical'])
+    t.after(() => old.stop())
+    const urls = await freshUrls()
+    await (await start({ orders: old.url })).drain()
+    // As on a server that has run for long, its transaction IDs are ahead of those of the target.
+    await queryOnce(
+      old.url,
+      'do $$ begin for n in 1..50000 loop perform pg_current_xact_id(); commit; end loop; end $$',
+    )
+
+    await runShell(recipe(BACKUP, 'create publication'), '.', {
+      OLD_ADMIN_URL: old.url,
+      NEW_ADMIN_URL: urls.orders,
+    })
+    await leaveWork({ ...urls, orders: old.url })
+    await waitForRow(
+      urls.orders,
+      `select from pg_subscription_rel having bool_and(srsubstate = 'r')`,
+    )
+    await queryOnce(old.url, `insert into effect values ('last')`)
+    await waitForRow(urls.orders, `select from effect where line = 'last'`)
+    await queryOnce(urls.orders, 'drop subscription everything')
+
+    await finishWork(urls)
+    await using running = await start(urls)
+    await place(running, 'b')
+    await waitForRow(urls.ledger, 'select from effect having count(*) = 6')
+  })
 
 test('the dump of a schema that another tool owns works in the simulator', async () => {
   await using folder = await temporaryFolder()

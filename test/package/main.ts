@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os'
 import { checkDeployment, checkFirstJob } from './adoption.ts'
 import { checkContents } from './contents.ts'
 import {
+  checkBun,
   checkBundledEnvironments,
   checkSweep,
   checkUnbundledEnvironments,
@@ -17,7 +18,7 @@ import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from '
 import { checkLibraries } from './libraries.ts'
 import { checkLoading } from './loading.ts'
 import { scaffold } from './project.ts'
-import { checkTemplate } from './templates.ts'
+import { checkDevServer, checkTemplate } from './templates.ts'
 import { checkPgBouncer, checkPnpm, checkWorkflows, checkYarn } from './toolchains.ts'
 import { followTutorial } from './tutorial.ts'
 import { checkUpgrade } from './upgrade/run.ts'
@@ -34,14 +35,16 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   },
   'environments/unbundled': checkUnbundledEnvironments,
   'environments/bundled': checkBundledEnvironments,
+  'environments/bun': checkBun,
   'environments/sweep': checkSweep,
   'install-orders': checkInstallOrders,
   pnpm: checkPnpm,
   yarn: checkYarn,
-  sql: async () => {
-    const project = await checkTemplate('sql')
+  'sql/deployment': async () => checkDeployment(await checkTemplate('sql')),
+  'sql/development': async () => {
+    const project = await scaffold('sql', { usesMachineNode: true })
+    await checkDevServer(project)
     await checkDeclarations(project)
-    await checkDeployment(project)
   },
   library: checkFirstJob,
   loading: checkLoading,

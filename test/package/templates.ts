@@ -21,16 +21,19 @@ export async function checkTemplate(db: DatabaseClient): Promise<Project> {
 
 /** Checks the development server and the CI script of an installed template. */
 export async function checkProject(project: Project): Promise<void> {
-  {
-    await using dev = await project.dev()
-    await checkMap(dev)
-    await checkRequests(project, dev)
-  }
+  await checkDevServer(project)
   const ci = project.manager === 'npm' ? 'npm run ci --' : `${project.manager} run ci`
   // The last `--seeds` overrides that of the script.
   const output = await project.run(`${ci} --seeds 3 --workers 1`)
   assert.match(output, /\bpass 3\b/)
   assert.match(output, /no violation/i)
+}
+
+/** Checks that the development server shows the map, and answers the requests of the project's README. */
+export async function checkDevServer(project: Project): Promise<void> {
+  await using dev = await project.dev()
+  await checkMap(dev)
+  await checkRequests(project, dev)
 }
 
 /** Our names on the registry belong to others, so each of our packages must come from `vendor`. */

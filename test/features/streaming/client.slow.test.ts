@@ -1,4 +1,4 @@
-/** The generated client of streamed routes. `test/chaos/live-browser.system.test.ts` runs it in a browser. */
+/** The generated client of streamed routes. `test/chaos/live-browser.full.test.ts` runs it in a browser. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { generateClient, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'

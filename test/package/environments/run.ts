@@ -3,16 +3,17 @@
  */
 import { emptyProject } from '../project.ts'
 
-const UNBUNDLED = [
-  'node-22-fails-with-reference-error',
-  'bun-is-refused-although-it-works',
-  'commonjs-project-cannot-import-holdfast',
-]
+const UNBUNDLED = ['node-22-fails-with-reference-error', 'commonjs-project-cannot-import-holdfast']
 const BUNDLED = ['commonjs-bundle-crashes-on-load', 'nextjs']
 
-/** Checks Node.js 22, Bun, and NestJS with CommonJS and Jest. */
+/** Checks Node.js 22, and NestJS with CommonJS and Jest. */
 export async function checkUnbundledEnvironments(): Promise<void> {
   await runTests(UNBUNDLED)
+}
+
+/** Checks Bun. */
+export async function checkBun(): Promise<void> {
+  await runTests(['bun-is-refused-although-it-works'])
 }
 
 /** Checks esbuild, webpack and Next.js. */

@@ -110,7 +110,8 @@ async function rebuildAll(rig: MoveRig): Promise<void> {
     for (const name of PROJECTIONS) await rebuildProjection(rig.shard(shard), { name, version: 1 })
 }
 
-for (const method of ['logical', 'held'] as const) {
+// On a push, the tests V2 and V4 check what logical replication adds.
+for (const method of byLevel({ push: ['held'], full: ['logical', 'held'] } as const)) {
   test(`${method}: each event is applied once across moves and a revert under load, and by a rebuild`, async () => {
     // The projection is slow, so that it has a backlog whenever writes are held.
     await using rig = await open(() => sleep(nodeTimers, 2 * LOAD_PAUSE_MS))

@@ -6,6 +6,7 @@
  * `error-event-names-no-job.pg.test.ts` and `worker-splits-a-run-into-unrelated-traces.pg.test.ts`.
  *
  * The tests run in order. They use SQL only to wait for the incident, and to check the outcome.
+ * On a push, `console-pages.system.test.ts` opens every page, and `test/features/console` tests its data and repairs.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -15,7 +16,6 @@ import { buildConsole } from '../../packages/console/build.ts'
 import { launchBrowser } from '../support/browser.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
-import { byLevel } from '../support/level.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { startPayouts } from './payouts-fleet.ts'
 
@@ -99,7 +99,6 @@ suite('an incident in the payouts example', () => {
       Object.assign(effort, { clicks: 0, searches: 0 })
       await answer()
       assert.deepEqual(effort, { searches: 0, ...expected })
-      if (byLevel({ push: true, full: false })) return
       await page.evaluate(axe.source)
       const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ preload: false })`)
       assert.deepEqual(

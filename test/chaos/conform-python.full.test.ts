@@ -1,5 +1,7 @@
 /**
  * Runs `holdfast conform` on the Python service of `examples/interop`, and on broken variants of it.
+ *
+ * On a push, `test/dev/wire/rules.test.ts` checks which rules each mistake fails.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
@@ -7,7 +9,6 @@ import { fileURLToPath } from 'node:url'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { spawnCli } from '../support/command-line.ts'
 import { rulesWith } from '../support/handwritten-service.ts'
-import { byLevel } from '../support/level.ts'
 import { startLoyalty } from '../support/python-service.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -55,8 +56,7 @@ const VARIANTS = [
   ],
 ] as const
 
-// On a push, test/dev/wire/rules.test.ts checks which rules each mistake fails.
-for (const [fault, patch, rules, detail] of byLevel({ push: [VARIANTS[0]], full: VARIANTS })) {
+for (const [fault, patch, rules, detail] of VARIANTS) {
   test(`the check names the fault of a variant that ${fault}`, async (t) => {
     // Whether a forgotten compensation also fails this rule depends on which request wins.
     const { code, out, errors } = await conform(

@@ -1,5 +1,8 @@
 /**
  * The commands for operators while `holdfast dev` has the embedded databases open.
+ *
+ * On a push, `test/core/operations/audit.pg.test.ts` runs the same commands, and `shards-command.system.test.ts` runs
+ * one group of them through `holdfast dev`.
  */
 import assert from 'node:assert/strict'
 import { mkdtempDisposable } from 'node:fs/promises'

@@ -1,8 +1,9 @@
 /**
- * Sends up to 20,000 events through three Kafka brokers to three consumer processes, while leaders and
+ * Sends 20,000 events through three Kafka brokers to three consumer processes, while leaders and
  * consumers are killed, paused and restarted. Half of the events use an edge, and half a shared topic.
  *
  * A killed broker also loses its copy of these topics, as it would lose its page cache in a power failure.
+ * On a push, `kafka-topics.system.test.ts` and the broker's conformance suite check these faults with one broker.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
@@ -15,13 +16,12 @@ import { Pool } from 'pg'
 import { eventually } from '../support/eventually.ts'
 import { KafkaCluster } from '../support/kafka-server.ts'
 import { Deployment } from '../support/kafka-shop/deployment.ts'
-import { byLevel, isFull } from '../support/level.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 
-const KEYS_PER_EVENT = byLevel({ push: 5, full: 50 })
-const STEPS = byLevel({ push: 30, full: 200 })
+const KEYS_PER_EVENT = 50
+const STEPS = 200
 const EVENTS = 2 * KEYS_PER_EVENT * STEPS
-const ROUNDS = byLevel({ push: 1, full: 4 })
+const ROUNDS = 4
 
 /** Longer than the session timeout of 10 seconds. */
 const PAUSE_MS = 15_000
@@ -160,22 +160,20 @@ test('with three replicas, each event takes effect once and in order (kafkajs#33
     assert.deepEqual(steps, expected, key)
 })
 
-// On a push, the last test of kafka-topics.system.test.ts checks that a single broker's loss stops the consumer.
-if (isFull)
-  test('with one replica, the same faults lose acknowledged events, and the consumer stops', async (context) => {
-    await using shop = await Deployment.create('single', cluster.url, 1)
-    await runChaos(shop)
-    assert.ok((await shop.count("hf.kafka_position where problem like '%lost acknowledged%'")) > 0)
+test('with one replica, the same faults lose acknowledged events, and the consumer stops', async (context) => {
+  await using shop = await Deployment.create('single', cluster.url, 1)
+  await runChaos(shop)
+  assert.ok((await shop.count("hf.kafka_position where problem like '%lost acknowledged%'")) > 0)
 
-    // Events are still missing after the consumer has continued to the last event of every key.
-    await shop.start('ledger', { isLooped: true })
-    await eventually(async () => {
-      await shop.ledger.query(
-        'update hf.kafka_position set is_loss_accepted = true where problem is not null',
-      )
-      return (await shop.count(`seen where n = ${STEPS}`)) === 2 * KEYS_PER_EVENT
-    }, 'every key has reached its last event')
-    const lost = EVENTS - (await shop.count())
-    context.diagnostic(`${lost} of ${EVENTS} events were lost`)
-    assert.ok(lost > 0)
-  })
+  // Events are still missing after the consumer has continued to the last event of every key.
+  await shop.start('ledger', { isLooped: true })
+  await eventually(async () => {
+    await shop.ledger.query(
+      'update hf.kafka_position set is_loss_accepted = true where problem is not null',
+    )
+    return (await shop.count(`seen where n = ${STEPS}`)) === 2 * KEYS_PER_EVENT
+  }, 'every key has reached its last event')
+  const lost = EVENTS - (await shop.count())
+  context.diagnostic(`${lost} of ${EVENTS} events were lost`)
+  assert.ok(lost > 0)
+})
