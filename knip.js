@@ -23,7 +23,7 @@ export default {
         '{bench,examples,tools}/**/*.test.ts',
         // Tests start many of these files by their paths.
         'test/**/*.ts',
-        'bench/{main,page,citus/main}.ts',
+        'bench/{main,page,citus/main,events/counts}.ts',
         'tools/*.ts',
         'tools/{release/main,site/build,test/worker}.ts',
       ],

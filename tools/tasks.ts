@@ -61,6 +61,7 @@ const TASKS: Readonly<Record<string, Task>> = {
 
   bench: withLibraries(`${NODE} --disable-warning=ExperimentalWarning bench/main.ts`),
   'bench citus': withLibraries(`${NODE} bench/citus/main.ts`),
+  'bench event-counts': withLibraries(`${NODE} bench/events/counts.ts`),
   'bench page': withLibraries(`${NODE} bench/page.ts`),
 
   'docs build': { needs: ['build', 'site'], commands: [`${NODE} tools/site/build.ts`] },

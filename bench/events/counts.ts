@@ -1,6 +1,8 @@
 /**
- * Counts the round trips and commits of an order with its event under load, directly and through Kafka.
- * Everything that both services send is counted, including their polls.
+ * `npm run bench -- event-counts`: counts the round trips and commits of an order with its event under load, directly
+ * and through Kafka. Everything that both services send is counted, including their polls.
+ *
+ * The sizes of the batches depend on the machine's load, so this needs an idle machine and belongs to no test suite.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
@@ -11,11 +13,11 @@ import type { BrokerFactory } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost, httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
-import { postgres } from '../support/databases.ts'
-import { eventually } from '../support/eventually.ts'
-import { KafkaCluster } from '../support/kafka-server.ts'
-import { noDatabase } from '../support/manual-services.ts'
-import { type RecordedPool, recordRoundTrips } from '../support/round-trips.ts'
+import { postgres } from '../../test/support/databases.ts'
+import { eventually } from '../../test/support/eventually.ts'
+import { KafkaCluster } from '../../test/support/kafka-server.ts'
+import { noDatabase } from '../../test/support/manual-services.ts'
+import { type RecordedPool, recordRoundTrips } from '../../test/support/round-trips.ts'
 
 const PRODUCERS = 16
 const ORDERS = 2_000
