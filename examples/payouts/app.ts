@@ -62,6 +62,6 @@ app.post('/payouts/:id/approval', (req, res) => {
       .returning()
     if (!row) return { status: 409, body: { error: 'This payout does not await your approval.' } }
     await holdfast.in(tx).workflows.send(payout, row.id, 'approved', {})
-    return { body: row }
+    return { status: 200, body: row }
   })
 })

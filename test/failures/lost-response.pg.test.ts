@@ -67,6 +67,7 @@ async function chargesOfRoute({ isProtected }: { isProtected: boolean }): Promis
     if (!isProtected) return db.query(charge).then(() => res.end())
     return holdfast.respondOnce(res, { db, caller }, async ({ tx }) => {
       await tx.query(charge)
+      return { status: 200 }
     })
   })
   try {

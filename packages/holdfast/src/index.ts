@@ -77,6 +77,7 @@ export {
   type Schedule,
   type ScheduleContext,
   type SchedulePrepareContext,
+  type TransactionFunction,
   type TransactionOf,
   type Schema,
   type Service,

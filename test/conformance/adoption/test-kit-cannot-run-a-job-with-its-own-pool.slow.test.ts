@@ -246,6 +246,7 @@ describe("the application's own pools", () => {
           )
           await bothAdded.promise
           await tx.query(INSERT, [`${caller} after`])
+          return { status: 200 }
         }),
       )
 
@@ -266,6 +267,7 @@ describe("the application's own pools", () => {
         await tx.query(INSERT, ['unfenced'])
         await sql`insert into notes values ('other')`
         await tx.query('commit')
+        return { status: 200 }
       }),
     )
 

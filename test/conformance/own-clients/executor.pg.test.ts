@@ -7,12 +7,13 @@ import { toExecutor } from '../../../packages/holdfast/src/db/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { CLIENTS } from '../../support/own-clients/clients.ts'
 import { testExecutor } from '../../support/own-clients/executor-suite.ts'
+import { ORDERS } from '../../support/own-clients/own-client.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
 const OUTSIDE = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
 
 const url = await freshPostgresUrl()
-await queryOnce(url, 'create table orders (id text, cents int)')
+await queryOnce(url, ORDERS)
 
 for (const client of CLIENTS) await testExecutor(client, url)
 
@@ -52,5 +53,4 @@ test('an unknown value is rejected with the list of libraries', async () => {
 
   for (const value of [undefined, null, 'tx', {}, [Promise.resolve()]])
     assert.throws(() => toExecutor(value), unknown)
-  await assert.rejects(toExecutor({ query: async () => [] }).query('select 1'), unknown)
 })

@@ -4,11 +4,9 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import postgres from 'postgres'
 import { Sequelize } from 'sequelize'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { insideTransaction, runInTransaction } from '../../../packages/holdfast/src/db/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { transact } from '../../support/own-clients/transact.ts'
 
-const LIMITS = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
 const url = await freshPostgresUrl()
 
 test('a failed transaction of Sequelize runs no hook, and CLS lets no late statement autocommit', async (t) => {
@@ -30,7 +28,7 @@ test('a failed transaction of Sequelize runs no hook, and CLS lets no late state
     let hasRunHook = false
 
     await assert.rejects(
-      runInTransaction(db, LIMITS, async (tx) => {
+      transact(db, async (tx) => {
         Object(tx).afterCommit(() => (hasRunHook = true))
         late = ended.promise.then(() => db.query('insert into orders values (2)'))
         await db.query(failing)
@@ -47,10 +45,8 @@ test('inside a transaction, the client of postgres.js builds fragments but sends
   const db = postgres(url)
   t.after(() => db.end())
 
-  await runInTransaction(db, LIMITS, (tx) =>
-    insideTransaction(async () => {
+  await transact(db, async (tx) => {
       await Object(tx)`select ${db`1`} order by 1 ${db.unsafe('desc')}`
       await assert.rejects(async () => db`select 1`, { code: 'HF_DB_OUTSIDE_TRANSACTION' })
-    }),
-  )
+  })
 })

@@ -3,13 +3,11 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import postgres3 from 'postgres'
 import postgres4 from 'postgres-4'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { runInTransaction, toExecutor } from '../../../packages/holdfast/src/db/index.ts'
-import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'
+import { toExecutor } from '../../../packages/holdfast/src/db/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { transact } from '../../support/own-clients/transact.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
-const LIMITS = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
 const OUTSIDE = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
 
 const url = await freshPostgresUrl()
@@ -51,11 +49,10 @@ for (const version of [3, 4]) {
     const sql = open(t, version)
     const uses = [() => sql.begin(() => {}), () => sql.reserve(), () => sql.file('missing.sql')]
 
-    await runInTransaction(sql, LIMITS, () =>
-      insideTransaction(async () => {
-        for (const use of uses) await assert.rejects(async () => use(), OUTSIDE)
-      }),
-    )
+    await transact(sql, async (tx) => {
+      for (const use of uses) await assert.rejects(async () => use(), OUTSIDE)
+      assert.throws(() => Object(tx).file('missing.sql'), OUTSIDE)
+    })
   })
 
   test(`postgres.js ${version}: an executor does not join the next transaction of a reserved connection`, async (t) => {
@@ -121,7 +118,7 @@ test("postgres.js 4: O3: `rollback()` fails Holdfast's transaction, also from a 
 
   for (const end of [rollBack, (tx: postgres4.TransactionSql) => tx.begin(rollBack)])
     await assert.rejects(
-      runInTransaction(sql, LIMITS, async (tx) => {
+      transact(sql, async (tx) => {
         await insert(tx)
         await end(Object(tx)).catch(() => {})
       }),

@@ -1,4 +1,4 @@
-/** Nothing outlives a rollback, with any client. `examples/recipes/prisma` runs the same suite for Prisma. */
+/** No call of `in(tx)` outlives a rollback, with any client. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'

@@ -41,12 +41,14 @@ const aborted = job({
   },
 })
 
+let hasStarted = false
+
 /** A statement fails between the fence and the COMMIT, as one that nobody has awaited can. */
 const abortingPool = openPool().on('connect', (client) => {
   const query = client.query.bind(client)
   Object.assign(client, {
     async query(text: string, params?: unknown[]) {
-      if (text === 'commit') await query('select 1 / 0').catch(() => undefined)
+      if (text === 'commit' && hasStarted) await query('select 1 / 0').catch(() => undefined)
       return query(text, params)
     },
   })
@@ -83,6 +85,7 @@ const worker = await startWorker({
   dependencies: [pool],
   environment,
 })
+hasStarted = true
 
 after(async () => {
   await worker.drain()

@@ -67,7 +67,7 @@ const order: Route = (target, caller) =>
     await tx.query('insert into orders values ($1)', [id])
     if (caller === 'thrower') throw new Error('failed')
     if (caller === 'quiet') return { status: 204 }
-    const headers = { Location: `/orders/${id}`, 'set-cookie': ['a=1', 'b=2'] }
+    const headers = { Location: `/orders/${id}`, link: ['<a>', '<b>'] }
     return { status: 201, headers, body: { id } }
   })
 
@@ -90,7 +90,7 @@ for (const [name, start] of Object.entries(FRAMEWORKS))
         assert.deepEqual([status, text], [201, first.text])
         assert.equal(headers.get('location'), `/orders/${JSON.parse(text).id}`)
         assert.equal(headers.get('content-type'), 'application/json; charset=utf-8')
-        assert.deepEqual(headers.getSetCookie(), ['a=1', 'b=2'])
+        assert.equal(headers.get('link'), '<a>, <b>')
       }
       assert.equal(await countOrders(), orders + 1)
     })
@@ -175,6 +175,7 @@ test("Fastify's preSerialization hooks run once, before the response is stored",
 test('Hono compares the files of a form, and the handler can still read it', async () => {
   const app = new Hono().post('/files', (c) =>
     holdfast.respondOnce(c, { db, caller: 1 }, async () => ({
+      status: 200,
       body: Object.keys(await c.req.parseBody()),
     })),
   )
@@ -199,7 +200,7 @@ test("the content type selects Fastify's response schema, unless there is a cust
     app: FastifyInstance = Fastify(),
   ): Promise<string> => {
     app.post('/', { schema: { response: { [status]: { content } } } }, (_request, reply) =>
-      holdfast.respondOnce(reply, { db, caller: 1 }, () => ({ headers, body: { a: 1, b: 2 } })),
+      holdfast.respondOnce(reply, { db, caller: 1 }, () => ({ status: 200, headers, body: { a: 1, b: 2 } })),
     )
     return (await app.inject({ method: 'POST', url: '/' })).body
   }
@@ -217,12 +218,11 @@ test("the content type selects Fastify's response schema, unless there is a cust
 })
 
 test('a returned `Headers` is sent, and a `File` in the option `body` is rejected', async () => {
-  const headers = new Headers({ location: '/a', 'set-cookie': 'a=1' })
-  headers.append('set-cookie', 'b=2')
+  const headers = new Headers({ location: '/a' })
   const post = async (body: unknown): Promise<Response> =>
     new Hono()
       .onError((error, c) => c.text(error.message, 500))
-      .post('/', (c) => holdfast.respondOnce(c, { db, caller: 1, body }, () => ({ headers })))
+      .post('/', (c) => holdfast.respondOnce(c, { db, caller: 1, body }, () => ({ status: 200, headers })))
       .request('/', { method: 'POST', headers: { 'idempotency-key': randomUUID() } })
   class Upload {
     name = 'a'

@@ -8,9 +8,8 @@ import express, { type Response } from 'express'
 import { job } from 'holdfast'
 import { connect, type RespondOnceOptions, type RouteResponse } from 'holdfast/node'
 import { z } from 'zod'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { runInTransaction } from '../../../packages/holdfast/src/db/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { transact } from '../../support/own-clients/transact.ts'
 import {
   type App,
   listening,
@@ -62,7 +61,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
 
   /** Starts a process whose route inserts an order, and then runs `finish`. */
   async function start(
-    finish: (context: Context) => RouteResponse | Promise<RouteResponse> = () => ({}),
+    finish: (context: Context) => RouteResponse | Promise<RouteResponse> = () => ({ status: 200 }),
     options: Partial<RespondOnceOptions<object>> = {},
   ): Promise<App & { countOrders(): Promise<number> }> {
     const holdfast = connect({ environment: { DATABASE_URL: url } })
@@ -110,7 +109,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       let runs = 0
       const finish = async ({ tx }: Context): Promise<RouteResponse> => {
         await own.run(tx, 'select pg_sleep(0.1)')
-        return { body: (runs += 1) }
+        return { status: 200, body: (runs += 1) }
       }
       await using one = await start(finish)
       await using other = await start(finish)
@@ -150,7 +149,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a handler cannot commit by itself', async () => {
-      await using app = await start(async ({ tx }) => (await own.run(tx, 'commit'), {}))
+      await using app = await start(async ({ tx }) => (await own.run(tx, 'commit'), { status: 200 }))
 
       assert.deepEqual(await sendTwice(app), ['500', '500'])
       assert.match((await send(app)).text, /HF_DB_OUTSIDE_TRANSACTION/)
@@ -162,7 +161,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
         () => own.insert(undefined, 'outside'),
         ({ holdfast }: Context) => holdfast.jobs.enqueue(receipt, 'outside'),
       ]) {
-        await using app = await start(async (context) => (await write(context), {}))
+        await using app = await start(async (context) => (await write(context), { status: 200 }))
         assert.match((await send(app)).text, /HF_DB_OUTSIDE_TRANSACTION/)
       }
     })
@@ -183,9 +182,8 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a process that only calls `runOnce` deletes expired keys too', async () => {
-      const limits = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
       const isReplayed = (key: string): Promise<boolean> =>
-        runInTransaction(own.db, limits, async (tx) => {
+        transact(own.db, async (tx) => {
           const client = connect({ environment: {} }).in(Object(tx))
           return (await client.runOnce(key, async () => null)).isReplayed
         })
@@ -206,8 +204,8 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       const options = { db: own.db, caller: 'ada' }
       const router = express
         .Router()
-        .post('/orders', (_req, res) => holdfast.respondOnce(res, options, () => {}))
-        .post('/hook', (_req, res) => holdfast.respondOnce(res, { ...options, key: 'e' }, () => {}))
+        .post('/orders', (_req, res) => holdfast.respondOnce(res, options, () => ({ status: 200 })))
+        .post('/hook', (_req, res) => holdfast.respondOnce(res, { ...options, key: 'e' }, () => ({ status: 200 })))
       const server = express().use(express.json()).use('/shops/:id', router)
       await using app = await listening(server.listen(0, '127.0.0.1'))
 
@@ -221,7 +219,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a duplicate gets 409 while the original hangs, in any process', async () => {
-      const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<object>()]
+      const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<RouteResponse>()]
       await using one = await start(() => (entered.resolve(), released.promise))
       await using other = await start()
       const key = randomUUID()
@@ -229,7 +227,7 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       await entered.promise
 
       const duplicates = await Promise.all([send(one, { key }), send(other, { key })])
-      released.resolve({})
+      released.resolve({ status: 200 })
 
       for (const { status, headers } of duplicates)
         assert.deepEqual([status, headers.get('retry-after')], [409, '1'])
@@ -286,10 +284,10 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
         () => ({ id: 7 }),
         () => ({ status: 'pending' }),
         () => new globalThis.Response('a'),
-        () => ({ headers: { location: 'a\nb' } }),
-        () => ({ body: 1n }),
-        () => ({ body: Promise.resolve(1) }),
-        () => ({ body: 'a'.repeat(2 ** 20) }),
+        () => ({ status: 200, headers: { location: 'a\nb' } }),
+        () => ({ status: 200, body: 1n }),
+        () => ({ status: 200, body: Promise.resolve(1) }),
+        () => ({ status: 200, body: 'a'.repeat(2 ** 20) }),
         ({ res }) => void res.sendStatus(500),
       ]
       for (const finish of finishes) {

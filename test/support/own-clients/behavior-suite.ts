@@ -6,17 +6,15 @@ import { type Contract, contract, event, job, type JobContext, subscribe, workfl
 import { startWorker } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { runInTransaction } from '../../../packages/holdfast/src/db/index.ts'
 import { eventually } from '../eventually.ts'
 import { startCommitProxy } from './commit-proxy.ts'
-import { commitsOf, nest, type OpenClient, type OwnClient } from './own-client.ts'
+import { commitsOf, nest, type OpenClient, ORDERS, type OwnClient } from './own-client.ts'
+import { transact } from './transact.ts'
 
 type Context = JobContext<Contract, unknown, unknown, void, never>
 
 /** An order whose ID begins with a SQLSTATE fails with it. */
-const SCHEMA = `
-  create table orders (id text, cents int);
+const SCHEMA = `${ORDERS};
   create function fail() returns trigger language plpgsql as $$
     begin raise using errcode = left(new.id, 5); end $$;
   create trigger fail before insert on orders for each row when (new.id ~ '^[0-9]') execute function fail();
@@ -42,9 +40,9 @@ export async function testBehavior(
 ): Promise<void> {
   const pool = new Pool({ connectionString: url, max: 2 })
   await pool.query(SCHEMA)
-  let current: OpenClient
+  let current: OpenClient | undefined
   let body: (context: Context) => unknown
-  const db = async (): Promise<object> => current.db
+  const db = async (): Promise<object> => current?.db ?? pool
   // Each declaration remembers the isolation level of its client.
   const [scripted, strict] = ['scripted', 'strict'].map((name) =>
     job({ name, db, retry: { maxAttempts: 1 }, run: (context) => body(context) }),
@@ -62,7 +60,7 @@ export async function testBehavior(
       await w.fanOut('each', later, {
         async items({ tx, after: last }) {
           if (last !== undefined) return []
-          await current.insert(tx, id)
+          await current?.insert(tx, id)
           return ['a', 'b']
         },
       })
@@ -242,25 +240,6 @@ export async function testBehavior(
           assert.deepEqual(received.toSorted(), ['before', 'kept'])
         })
 
-        check('a callback that outlasts its timeout can write nothing afterward', async () => {
-          const resumed = Promise.withResolvers<void>()
-          let late: Promise<unknown> | undefined
-          const stuck = async (tx: unknown): Promise<void> => {
-            await own.insert(tx, 'early')
-            await resumed.promise
-            await own.insert(tx, 'late')
-          }
-
-          const { error } = await run(({ complete }) =>
-            complete(({ tx }) => (late = stuck(tx)), { timeout: '200ms' }),
-          )
-          resumed.resolve()
-
-          assert.match(error ?? '', /did not finish within its `timeout` of 200 ms/)
-          await assert.rejects(async () => late)
-          assert.deepEqual(await orders(), [])
-        })
-
         check('O2: the client itself cannot write inside the transaction', async () => {
           let failure: Record<string, unknown> = {}
 
@@ -333,9 +312,8 @@ export async function testBehavior(
 
         check('T2: the wait for a busy pool is not part of the timeout', async (t) => {
           const other = await useOther(t, url, 1)
-          const limits = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
           const held = Promise.withResolvers<void>()
-          const busy = runInTransaction(other.db, limits, async (tx) => {
+          const busy = transact(other.db, async (tx) => {
             await held.promise
             await other.run(tx, 'select 1 as slept from pg_sleep(0.7)')
           })

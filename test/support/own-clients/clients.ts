@@ -1,6 +1,9 @@
-/** The supported SQL libraries, except the real Prisma, which `examples/recipes/prisma` has. Each loads when it opens. */
+/** The supported SQL libraries. Each loads when it opens. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { promisify } from 'node:util'
 import { Pool, type PoolClient } from 'pg'
-import type { OwnClient } from './own-client.ts'
+import type { OpenClient, OwnClient, Way } from './own-client.ts'
 
 /** Spoils booleans, integers, JSON and floats. */
 const types = {
@@ -9,6 +12,19 @@ const types = {
 }
 
 const ignore = (): void => undefined
+
+const INSERT = 'insert into orders (id) values ($1)'
+
+/** The first way is the usual one. */
+function withWays(ways: OpenClient['ways']): Pick<OpenClient, 'insert' | 'ways'> {
+  const [insert] = Object.values(ways)
+  return { ways, insert: insert ?? assert.fail() }
+}
+
+/** Reads a stream or a cursor to its end. */
+async function drain(rows: AsyncIterable<unknown>): Promise<void> {
+  for await (const row of rows) void row
+}
 
 function openPool(url: string, max = 4): Pool {
   return new Pool({ connectionString: url, max, types }).on('error', ignore)
@@ -20,27 +36,49 @@ const pg: OwnClient = {
     const db = openPool(url, poolSize)
     return {
       db,
-      insert: async (tx = db, id) => tx.query('insert into orders (id) values ($1)', [id]),
-      run: async (tx, text) => tx.query(text),
+      ...withWays({
+        'a promise': async (tx = db, id) => tx.query(INSERT, [id]),
+        'a callback': (tx = db, id) => promisify(tx.query).call(tx, INSERT, [id]),
+        'a named statement': async (tx = db, id) => tx.query({ name: 'insert', text: INSERT, values: [id] }),
+        'a script': async (tx = db, id) => tx.query(`select 1; insert into orders (id) values ('${id}')`),
+      }),
+      run: async (tx = db, text) => tx.query(text),
+      async begin(work) {
+        const client = await db.connect()
+        try {
+          await client.query('begin')
+          await work(client)
+          await client.query('commit')
+        } catch (error) {
+          await client.query('rollback')
+          throw error
+        } finally {
+          client.release()
+        }
+      },
       close: () => db.end(),
     }
   },
 }
 
-const postgresJs = (version: 3 | 4): OwnClient => ({
-  name: `postgres.js ${version}`,
+/** `postgres-4` is an alias of the package. */
+const postgresJs = (module: 'postgres' | 'postgres-4'): OwnClient => ({
+  name: module === 'postgres' ? 'postgres.js' : 'postgres.js 4',
   async open(url, { poolSize = 4 } = {}) {
-    const { default: postgres } = await import(version === 3 ? 'postgres' : 'postgres-4')
+    const { default: postgres } = await import(module)
     const db = postgres(url, { max: poolSize, transform: postgres.camel, onnotice: ignore })
     return {
       db,
-      insert: async (tx, id) =>
-        tx
-          ? tx`insert into orders ${tx({ id })}`
-          : db.unsafe('insert into orders (id) values ($1)', [id]),
-      run: async (tx, text) => tx.unsafe(text),
-      // Drizzle uses `savepoint` with both versions.
-      nest: (tx, work) => (version === 3 ? tx.savepoint(work) : tx.begin(work)),
+      ...withWays({
+        'a template': async (tx = db, id) => tx`insert into orders ${tx({ id })}`,
+        '`unsafe`': async (tx = db, id) => tx.unsafe(INSERT, [id]),
+        'a simple query': async (tx = db, id) => tx.unsafe(`select 1; insert into orders (id) values ('${id}')`).simple(),
+        'a cursor': async (tx = db, id) => drain(tx.unsafe(`${INSERT} returning id`, [id]).cursor()),
+      }),
+      run: async (tx = db, text) => tx.unsafe(text),
+      begin: (work) => db.begin(work),
+      // Only version 4 nests with `begin`. Drizzle uses `savepoint` with both.
+      nest: (tx, work) => (tx.begin ?? tx.savepoint)(work),
       close: () => db.end({ timeout: 0 }),
     }
   },
@@ -59,8 +97,14 @@ const typeorm: OwnClient = {
     await db.initialize()
     return {
       db,
-      insert: (tx = db.manager, id) => tx.insert(Order, { id }),
-      run: (tx, text) => tx.query(text),
+      ...withWays({
+        '`insert`': (tx = db.manager, id) => tx.insert(Order, { id }),
+        "a repository's `save`": (tx = db.manager, id) => tx.getRepository(Order).save([{ id }, { id: `${id} b` }]),
+        'a query builder': (tx = db.manager, id) => tx.createQueryBuilder().insert().into(Order).values({ id }).execute(),
+        '`query`': (tx = db.manager, id) => tx.query(INSERT, [id]),
+      }),
+      run: (tx = db.manager, text) => tx.query(text),
+      begin: (work) => db.transaction(work),
       nest: (tx, work) => tx.transaction(work),
       commit: (tx) => tx.queryRunner.commitTransaction(),
       close: () => db.destroy(),
@@ -82,8 +126,14 @@ const knex: OwnClient = {
     })
     return {
       db,
-      insert: (tx = db, id) => tx('ORDERS').insert({ ID: id }),
-      run: (tx, text) => tx.raw(text),
+      ...withWays({
+        'a builder': (tx = db, id) => tx('ORDERS').insert({ ID: id }),
+        '`transacting`': (tx, id) => (tx ? db('orders').transacting(tx) : db('orders')).insert({ id }),
+        '`raw`': (tx = db, id) => tx.raw('insert into orders (id) values (?)', [id]),
+        '`batchInsert`': (tx = db, id) => tx.batchInsert('orders', [{ id }, { id: `${id} b` }], 1),
+      }),
+      run: (tx = db, text) => tx.raw(text),
+      begin: (work) => db.transaction(work),
       nest: (tx, work) => tx.transaction(work),
       commit: (tx) => tx.commit(),
       close: () => db.destroy(),
@@ -100,11 +150,17 @@ const sequelize: OwnClient = {
       pool: { max: poolSize },
       query: { nest: true },
     })
-    const id = { type: DataTypes.TEXT, primaryKey: true }
-    const Order = db.define('orders', { id }, { timestamps: false })
+    const columns = { id: { type: DataTypes.TEXT, primaryKey: true } }
+    const Order = db.define('orders', columns, { timestamps: false })
     return {
       db,
-      insert: (transaction, value) => Order.create({ id: value }, { transaction }),
+      ...withWays({
+        '`create`': (transaction, id) => Order.create({ id }, { transaction }),
+        '`bulkCreate`': (transaction, id) => Order.bulkCreate([{ id }], { transaction }),
+        '`findOrCreate`': (transaction, id) => Order.findOrCreate({ where: { id }, transaction }),
+        '`query`': (transaction, id) => db.query(INSERT, { bind: [id], transaction }),
+      }),
+      begin: (work) => db.transaction(work),
       run: (transaction, text) => db.query(text, { transaction }),
       nest: (transaction, work) => db.transaction({ transaction }, work),
       commit: (tx) => tx.commit(),
@@ -116,7 +172,7 @@ const sequelize: OwnClient = {
 const kysely: OwnClient = {
   name: 'Kysely',
   async open(url, { poolSize } = {}) {
-    const { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect, sql } =
+    const { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect, sql } =
       await import('kysely')
     // Kysely does not listen for the errors of a connection that it is using.
     const pool = openPool(url, poolSize).on('connect', (client) => client.on('error', ignore))
@@ -126,8 +182,14 @@ const kysely: OwnClient = {
     })
     return {
       db,
-      insert: async (tx = db, id) => tx.insertInto('orders').values({ id }).execute(),
-      run: async (tx, text) => sql.raw(text).execute(tx),
+      ...withWays({
+        'a builder': async (tx = db, id) => tx.insertInto('orders').values({ id }).execute(),
+        'a template': async (tx = db, id) => sql`insert into orders (id) values (${id})`.execute(tx),
+        'a compiled query': async (tx = db, id) => tx.executeQuery(CompiledQuery.raw(INSERT, [id])),
+        'a derived instance': async (tx = db, id) => tx.withoutPlugins().withSchema('public').insertInto('orders').values({ id }).execute(),
+      }),
+      run: async (tx = db, text) => sql.raw(text).execute(tx),
+      begin: (work) => db.transaction().execute(work),
       close: () => db.destroy(),
     }
   },
@@ -141,17 +203,57 @@ const drizzle = (driver: OwnClient): OwnClient => ({
       ? import('drizzle-orm/node-postgres')
       : import('drizzle-orm/postgres-js'))
     const inner = await driver.open(url, options)
-    const db: object = Reflect.apply(library.drizzle, undefined, [{ client: inner.db }])
+    const db = Reflect.apply(library.drizzle, undefined, [{ client: inner.db }])
     const orders = pgTable('orders', { id: textColumn() })
     return {
       db,
-      insert: async (tx = db, id) => tx.insert(orders).values({ id }),
-      run: async (tx, text) => tx.execute(text),
+      ...withWays({
+        'a builder': async (tx = db, id) => tx.insert(orders).values({ id }),
+        '`execute`': async (tx = db, id) => tx.execute(`insert into orders (id) values ('${id}')`),
+        'a prepared statement': async (tx = db, id) => tx.insert(orders).values({ id }).prepare('insert').execute(),
+      }),
+      run: async (tx = db, text) => tx.execute(text),
+      begin: (work) => db.transaction(work),
       nest: (tx, work) => tx.transaction(work),
       close: () => inner.close(),
     }
   },
 })
+
+/** Most applications extend their client, which wraps it in a proxy. */
+const prisma: OwnClient = {
+  name: 'Prisma',
+  async open(url, { poolSize = 4 } = {}) {
+    const { Prisma, PrismaClient } = await import('./prisma-client.ts')
+    const { PrismaPg } = await import('@prisma/adapter-pg')
+    const [major = 0, minor = 0] = Prisma.prismaVersion.client.split('.').map(Number)
+    const config = { connectionString: url, max: poolSize }
+    const pool = major < 6 ? new Pool(config) : undefined
+    const base = new PrismaClient({
+      adapter: new PrismaPg(pool ?? config),
+      // Holdfast must replace these limits with its own.
+      transactionOptions: { maxWait: 1, timeout: 1 },
+    })
+    const $allOperations = ({ args, query }: { args: unknown; query: Function }) => query(args)
+    const db = base.$extends({ query: { $allOperations } })
+    const nestedWrite: Way = async (tx = db, id) => {
+      const connectOrCreate = [id, `${id} b`].map((each) => ({ where: { id: each }, create: { id: each } }))
+      return tx.batches.create({ data: { id, orders: { connectOrCreate } } })
+    }
+    return {
+      db,
+      ...withWays({
+        "a model's method": async (tx = db, id) => tx.orders.createMany({ data: [{ id }] }),
+        'a nested write': nestedWrite,
+        'a template': async (tx = db, id) => tx.$executeRaw`insert into orders (id) values (${id})`,
+      }),
+      run: async (tx = db, text) => tx.$executeRawUnsafe(text),
+      begin: (work) => db.$transaction(work, { maxWait: 120_000, timeout: 120_000 }),
+      ...((major > 7 || (major === 7 && minor >= 5)) && { nest: (tx, work) => tx.$transaction(work, { timeout: 120_000 }) }),
+      close: () => base.$disconnect().then(() => pool?.end()),
+    }
+  },
+}
 
 /** The type that Prisma's own engine declares for a parameter. It leaves null to the server. */
 function prismaTypeOf(value: unknown): string {
@@ -181,68 +283,93 @@ async function runAsPrisma(client: PoolClient, text: string, values: unknown[]) 
   }
 }
 
+interface EngineRequest {
+  readonly transaction: { readonly id: string } | undefined
+  readonly protocolQuery: { query: { arguments: { query: string; values: unknown[] } } }
+}
+
 /** Stands in for Prisma 5 and 6 with their native engine, which is not distributed through npm. */
 const prismaEngine: OwnClient = {
   name: "Prisma's native engine",
   async open(url, { poolSize } = {}) {
     const pool = openPool(url, poolSize).on('connect', (client) => client.on('error', ignore))
-    const handler = { request: (_request: object) => undefined }
-    const engine = {}
-    const db = {
-      _engine: engine,
-      _requestHandler: handler,
-      $connect: ignore,
-      $queryRawUnsafe: ignore,
-      async $executeRawUnsafe(text: string, ...values: unknown[]) {
-        handler.request({})
-        return pool.query(text, values)
+    const clients = new Map<unknown, PoolClient>()
+    const shared = {
+      _requestHandler: {
+        async request({ transaction, protocolQuery }: EngineRequest) {
+          const { query, values } = protocolQuery.query.arguments
+          if (transaction === undefined) return pool.query(query, values)
+          const client = clients.get(transaction.id)
+          if (client !== undefined) return runAsPrisma(client, query, values)
+          throw Object.assign(new Error('Transaction already closed'), { code: 'P2028' })
+        },
       },
+      _engine: {
+        async transaction(action: string, _headers: object, { id = randomUUID() }: { id?: string }) {
+          const client = action === 'start' ? await pool.connect() : clients.get(id)
+          if (client === undefined) return { id }
+          if (action === 'start') clients.set(id, client)
+          else clients.delete(id)
+          await runAsPrisma(client, action === 'start' ? 'begin' : action, []).finally(() => action !== 'start' && client.release())
+          return { id }
+        },
+      },
+    }
+    const methodsOf = (transaction?: { kind: 'itx'; id: string }) => {
+      const request = async (query: string, values: unknown[]) =>
+        shared._requestHandler.request({ transaction, protocolQuery: { query: { arguments: { query, values } } } })
+      return {
+        ...shared,
+        [Symbol.for('prisma.client.transaction.id')]: transaction?.id,
+        $queryRawUnsafe: async (text: string, ...values: unknown[]) => (await request(text, values)).rows,
+        $executeRawUnsafe: async (text: string, ...values: unknown[]) => (await request(text, values)).rowCount,
+      }
+    }
+    const db = {
+      ...methodsOf(),
+      $connect: ignore,
       async $transaction(work: (tx: object) => Promise<unknown>) {
-        const client = await pool.connect()
-        let isOpen = true
-        const run = async (text: string, values: unknown[]) => {
-          if (!isOpen)
-            throw Object.assign(new Error('Transaction already closed'), { code: 'P2028' })
-          if (/^(commit|rollback)$/.test(text)) isOpen = false
-          return runAsPrisma(client, text, values)
-        }
+        const info = await shared._engine.transaction('start', {}, {})
         try {
-          await run('begin', [])
-          await work({
-            _engine: engine,
-            $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
-              (await run(text, values)).rows,
-            $executeRawUnsafe: async (text: string, ...values: unknown[]) =>
-              (await run(text, values)).rowCount,
-          })
-          await run('commit', [])
+          await work(methodsOf({ kind: 'itx', ...info }))
+          await shared._engine.transaction('commit', {}, info)
         } catch (error) {
-          await run('rollback', []).catch(ignore)
+          await shared._engine.transaction('rollback', {}, info).catch(ignore)
           throw error
-        } finally {
-          client.release()
         }
       },
     }
     return {
       db,
-      insert: (tx = db, id) => tx.$executeRawUnsafe('insert into orders (id) values ($1)', id),
-      run: (tx, text) => tx.$executeRawUnsafe(text),
+      ...withWays({ 'a raw query': (tx = db, id) => tx.$executeRawUnsafe(INSERT, id) }),
+      run: (tx = db, text) => tx.$executeRawUnsafe(text),
+      begin: (work) => db.$transaction(work),
       close: () => pool.end(),
     }
   },
 }
 
-export const CLIENTS: readonly OwnClient[] = [
+/** The libraries under their own names. The check of the packages installs several versions of each. */
+export const INSTALLED_CLIENTS: readonly OwnClient[] = [
   typeorm,
   knex,
   sequelize,
   kysely,
   drizzle(pg),
-  drizzle(postgresJs(3)),
-  drizzle(postgresJs(4)),
-  prismaEngine,
+  drizzle(postgresJs('postgres')),
+  prisma,
   pg,
-  postgresJs(3),
-  postgresJs(4),
+  postgresJs('postgres'),
 ]
+
+export const CLIENTS: readonly OwnClient[] = [
+  ...INSTALLED_CLIENTS,
+  drizzle(postgresJs('postgres-4')),
+  prismaEngine,
+  postgresJs('postgres-4'),
+]
+
+/** Returns the client with a name. */
+export function clientNamed(name: string): OwnClient {
+  return CLIENTS.find((each) => each.name === name) ?? assert.fail(name)
+}

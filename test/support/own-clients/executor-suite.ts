@@ -1,20 +1,18 @@
-/** Tests `toExecutor` and `runInTransaction` with one client. The invariants are in `db/sql-clients`. */
+/** Tests `toExecutor` and `transactThrough` with one client. The invariants are in `db/sql-clients`. */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { invoke, runInTransaction, toExecutor } from '../../../packages/holdfast/src/db/index.ts'
+import { toExecutor } from '../../../packages/holdfast/src/db/index.ts'
 import { queryOnce } from '../postgres-cluster.ts'
 import { commitsOf, nest, type OwnClient } from './own-client.ts'
+import { transact as transactWith } from './transact.ts'
 
-const LIMITS = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
 const OUTSIDE = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
 
 /** `url` leads to a database with the table `orders`. */
 export async function testExecutor(client: OwnClient, url: string): Promise<void> {
   const own = await client.open(url)
-  const transact = <T>(work: (tx: unknown) => Promise<T>) => runInTransaction(own.db, LIMITS, work)
-  const begin = (work: (tx: unknown) => Promise<unknown>) =>
-    invoke(own.db, 'begin' in own.db ? 'begin' : 'transaction', work)
+  const transact = <T>(work: (tx: unknown) => Promise<T>) => transactWith(own.db, work)
+  const begin = (work: (tx: unknown) => Promise<unknown>) => own.begin(async (tx) => void (await work(tx)))
   const rollBack = (tx: unknown) => own.run(tx, 'rollback')
   const count = async (id: string): Promise<number> =>
     (await queryOnce(url, `select from orders where id = $$${id}$$`)).length
@@ -136,7 +134,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
       const id = `${client.name} dangles`
       const [started, recorded] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
 
-      const dangling = runInTransaction(own.db, LIMITS, async (tx, restoreRole) => {
+      const dangling = transactWith(own.db, async (tx, { afterCallback }) => {
         await own.insert(tx, id)
         const nested = nest(own, tx, async () => {
           started.resolve()
@@ -144,30 +142,12 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
           throw new RangeError('no')
         })
         await started.promise
-        await restoreRole()
+        await afterCallback()
         recorded.resolve()
         await nested.catch(() => undefined)
       })
 
       await assert.rejects(dangling)
-      assert.equal(await count(id), 0)
-    })
-
-    test('O1: statements that outlive a failed callback are not committed', async () => {
-      const id = `${client.name} outlives`
-      const insertMany = async (tx: unknown): Promise<void> => {
-        for (let round = 0; round < 10; round += 1) await own.insert(tx, id)
-      }
-      let loops: Promise<unknown> | undefined
-
-      const failing = transact(async (tx) => {
-        await own.insert(tx, id)
-        loops = Promise.allSettled([insertMany(tx), insertMany(tx), insertMany(tx)])
-        throw new RangeError('no')
-      })
-
-      await assert.rejects(failing, RangeError)
-      await loops
       assert.equal(await count(id), 0)
     })
   })

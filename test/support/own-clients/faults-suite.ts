@@ -10,7 +10,7 @@ import { Pool } from 'pg'
 import { eventually } from '../eventually.ts'
 import { NODE_FLAGS } from '../node-options.ts'
 import { markCommit, startCommitProxy } from './commit-proxy.ts'
-import type { OwnClient } from './own-client.ts'
+import { ORDERS, type OwnClient } from './own-client.ts'
 import { type Case, declareWork, type Script } from './work.ts'
 
 const COUNT = `
@@ -40,7 +40,7 @@ export async function testFaults(module: URL, url: string): Promise<void> {
   const clients: readonly OwnClient[] = (await import(module.href)).CLIENTS
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
   const pool = new Pool({ connectionString: url, max: 4 })
-  await pool.query('create table orders (id text, cents int)')
+  await pool.query(ORDERS)
   const proxy = await startCommitProxy(url)
   const script: Script = { round: '', afterWrite: () => undefined }
   const { cases, lists, close } = await declareWork(clients, proxy.url, script)

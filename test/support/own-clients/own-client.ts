@@ -3,14 +3,24 @@
 // oxlint-disable-next-line typescript/no-explicit-any -- Each library has its own type, which `types.test.ts` checks.
 type Untyped = any
 
-/** A client that is connected to a database with the table `orders (id text, cents int)`. */
+/** Creates the tables. They have no keys, so a write that is repeated shows as a second row. */
+export const ORDERS = 'create table orders (id text, cents int, batch_id text); create table batches (id text)'
+
+/** Inserts an order, and perhaps further ones whose IDs begin with its own. Without `tx`, it uses the root object. */
+export type Way = (tx: Untyped, id: string) => PromiseLike<unknown>
+
+/** A client that is connected to a database with the tables of `ORDERS`. */
 export interface OpenClient {
   /** The library's root object. */
   readonly db: object
-  /** Inserts an order with the library's own API. Without `tx`, it uses the root object. */
-  insert(tx: Untyped, id: string): PromiseLike<unknown>
+  /** The library's usual way. */
+  readonly insert: Way
+  /** Each way in which the library can issue a statement, by name. */
+  readonly ways: Readonly<Record<string, Way>>
   /** Runs SQL without parameters with the library's own API. */
   run(tx: Untyped, text: string): PromiseLike<unknown>
+  /** Opens a transaction as the application does, without Holdfast. */
+  begin(work: (tx: unknown) => Promise<void>): PromiseLike<unknown>
   /** Runs `work` in the library's nested transaction. Missing if it has none. */
   nest?(tx: Untyped, work: (nested: unknown) => Promise<void>): PromiseLike<unknown>
   /** Calls the library's method that commits. Missing if it has none. */

@@ -1,6 +1,6 @@
 /**
- * Tests that code which outlives its transaction writes nothing: W1 of `transaction-watch.ts` and O1 of
- * `open-transaction.ts`. Each pool has one connection, so the next caller gets the same one.
+ * Tests that a call of `in(tx)` which outlives its transaction writes nothing (W1 of `transaction-watch.ts`).
+ * Each pool has one connection, so the next caller gets the same one.
  */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -9,18 +9,13 @@ import { job } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
-import { nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
-import { runInTransaction } from '../../../packages/holdfast/src/db/index.ts'
-import { findLibrary } from '../../../packages/holdfast/src/db/sql-clients/libraries.ts'
 import { send, serveExpress } from '../idempotent-routes.ts'
-import { nest, type OpenClient, type OwnClient } from './own-client.ts'
+import { nest, type OpenClient, ORDERS, type OwnClient } from './own-client.ts'
+import { transact } from './transact.ts'
 
 type Work = (tx: unknown) => Promise<void>
 
-const LIMITS = { connectTimeoutMs: 30_000, timeoutMs: 30_000, timers: nodeTimers }
-
-const SCHEMA = `
-  create table orders (id text, cents int);
+const SCHEMA = `${ORDERS};
   do $$ begin create role rollback_guest; exception when duplicate_object then end $$;
   grant select, insert on orders to rollback_guest`
 
@@ -42,36 +37,14 @@ export async function testRollback(clients: readonly OwnClient[], url: string): 
   const pool = new Pool({ connectionString: url, max: 1 })
   await pool.query(SCHEMA)
   let own: OpenClient
-  let scripted: { readonly work: Work; readonly timeoutMs: number; readonly onEnd: () => void }
-  const runner = job({
-    name: 'runner',
-    db: async () => own.db,
-    async run({ transaction }) {
-      const { work, timeoutMs, onEnd } = scripted
-      await transaction(({ tx }) => work(tx), { timeout: `${timeoutMs}ms` }).then(onEnd, onEnd)
-    },
-  })
   const receipt = job({ name: 'receipt', input: z.string() })
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
-  const worker = await startWorker({ jobs: [runner], environment })
+  const worker = await startWorker({ jobs: [job({ name: 'idle', run() {} })], environment })
   const outside = AsyncLocalStorage.snapshot()
   const enqueue = async (tx: unknown, id: string) => worker.in(Object(tx)).jobs.enqueue(receipt, id)
   const takeWrites = async () => (await pool.query(TAKE_WRITES)).rows.map(({ id }) => id)
 
-  /** Opens a transaction as the application does, without Holdfast's checks. */
-  const begin = async (work: Work) => findLibrary(own.db)?.transact(own.db, work, LIMITS)
-
-  /** The transactions that Holdfast opens. */
-  const openers = {
-    async job(work: Work, timeoutMs: number): Promise<void> {
-      const { promise, resolve } = Promise.withResolvers<void>()
-      scripted = { work, timeoutMs, onEnd: () => resolve() }
-      await worker.jobs.enqueue(runner, undefined)
-      await promise
-    },
-    route: (work: Work, timeoutMs: number): Promise<void> =>
-      runInTransaction(own.db, { ...LIMITS, timeoutMs }, work).catch(ignore),
-  }
+  const begin = async (work: Work) => own.begin(work)
 
   /** Runs `late` in the middle of the next caller's savepoint. Only that caller's writes may exist afterward. */
   async function assertHarmless(late: () => Promise<unknown>): Promise<void> {
@@ -140,64 +113,15 @@ export async function testRollback(clients: readonly OwnClient[], url: string): 
           )
         })
 
-        for (const [opener, open] of Object.entries(openers))
-          for (const shape of opened.nest ? ['flat', 'nested'] : ['flat'])
-            for (const cause of ['timeout', 'rejected sibling', 'sibling that is about to end'])
-              check(`a ${shape} ${opener} writes nothing after a ${cause}`, async () => {
-                const [started, resumed] = [
-                  Promise.withResolvers<void>(),
-                  Promise.withResolvers<void>(),
-                ]
-                let rest: Promise<unknown> | undefined
-                const stuck: Work = async (tx) => {
-                  started.resolve()
-                  if (cause === 'sibling that is about to end') {
-                    for (const id of ['a', 'b']) await own.insert(tx, id).then(ignore, ignore)
-                    return
-                  }
-                  await resumed.promise
-                  await Promise.allSettled([own.insert(tx, 'late'), enqueue(tx, 'late job')])
-                }
-
-                await open(
-                  async (tx) => {
-                    await own.insert(tx, 'early')
-                    rest = (shape === 'flat' ? stuck(tx) : nest(own, tx, stuck)).catch(ignore)
-                    await (cause === 'timeout' ? rest : started.promise.then(() => failAfter(0)))
-                  },
-                  cause === 'timeout' ? 150 : 30_000,
-                )
-
-                await assertHarmless(async () => (resumed.resolve(), rest))
-              })
-
-        check(
-          'O4: a job commits nothing if a nested transaction fails after the callback',
-          async () => {
-            await openers.job(async (tx) => {
-              await own.insert(tx, 'outer')
-              await new Promise<void>((started) => {
-                nest(own, tx, async (nested) => {
-                  started()
-                  await own.insert(nested, 'nested')
-                  throw new RangeError('no')
-                }).catch(ignore)
-              })
-            }, 30_000)
-
-            await assertHarmless(async () => {})
-          },
-        )
-
         if (client.name.startsWith('postgres.js'))
-          check('a route survives the loss of its connection', async () => {
+          check('a callback survives the loss of its connection', async () => {
             const resumed = Promise.withResolvers<void>()
 
-            await openers.route(async (tx) => {
+            await transact(own.db, async (tx) => {
               const [{ pid }] = await Object(tx)`select pg_backend_pid() as pid`
               await outside(() => pool.query('select pg_terminate_backend($1)', [pid]))
               await resumed.promise
-            }, 30_000)
+            }).catch(ignore)
             resumed.resolve()
 
             assert.deepEqual(await takeWrites(), [])
@@ -209,6 +133,7 @@ export async function testRollback(clients: readonly OwnClient[], url: string): 
             worker.respondOnce(res, { db: own.db, caller }, async ({ tx }) => {
               await own.run(tx, 'set local role rollback_guest')
               await own.insert(tx, 'as guest')
+              return { status: 200 }
             }),
           )
 

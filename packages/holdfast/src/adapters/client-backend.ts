@@ -6,6 +6,7 @@ import type { Executor } from '../db/index.ts'
 import type { WaitContext } from '../features/jobs/index.ts'
 import type { Job, System, WorkerDeclarations } from '../model/index.ts'
 import type { TelemetryEvent } from '../telemetry/index.ts'
+import type { WithDatabase } from './routes/respond-once.ts'
 
 /** The source of a client's timestamps and IDs. A test's own code runs in real time, but its work needs the kit's. */
 export const CLIENT_WORLD: Pick<World, 'clock' | 'random'> = {
@@ -34,6 +35,8 @@ export interface Backend {
   readonly autocommit?: Transact
   /** Unless the tables are known to exist, creates them and returns the executor to use in place of the application's. */
   readonly prepare?: (subject: Subject, executor: Executor) => Promise<Executor> | undefined
+  /** For `respondOnce`. @defaultValue no database */
+  readonly withDatabase?: WithDatabase
   /** Makes the workers of this process obey an override that has just committed. */
   readonly onOverride?: (subject: Subject) => Promise<void>
   /** How `wait` lets time pass. @defaultValue in real time, with one poll for all waits */

@@ -93,7 +93,7 @@ export function interceptConnect(find: typeof findTestDatabase): void {
  * Returns a client that starts and manages the work of workers in other processes. It connects at the first call that
  * needs a connection, and creates Holdfast's tables if no worker has yet. An idle client does not keep a script alive.
  *
- * Its calls throw HF_CONFIG_INVALID if there is no database, and HF_MIGRATION_FAILED if the tables must be migrated
+ * Its calls throw HF_CONFIG_INVALID if there is no database or a worker would refuse it, and HF_MIGRATION_FAILED if the tables must be migrated
  * and the role may not do that (effect none).
  *
  * @example
@@ -113,11 +113,11 @@ export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
     registerClient(result, own)
     return result
   }
-  const use = <T>(subject: Subject, work: (calls: DatabaseCalls) => Promise<T>): Promise<T> => {
+  const use = <T>(subject: Subject, work: (calls: DatabaseCalls, database: Database) => Promise<T>): Promise<T> => {
     own.assertOpen()
-    return own.use(async ({ calls }) => {
+    return own.use(async ({ calls, database }) => {
       await tables.prepareOwn(subject, calls.autocommit)
-      return work(calls)
+      return work(calls, database)
     })
   }
   const onTelemetry = options.onTelemetry && guardListener(options.onTelemetry, WORKER)
@@ -133,10 +133,14 @@ export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
       use(subject, (calls) => calls.transact((executor) => work(unplaced(executor)))),
     autocommit: (subject, work) =>
       inTest()?.(subject, work) ?? use(subject, (calls) => work(unplaced(calls.autocommit))),
-    prepare: (subject, executor) =>
-      inTest() !== undefined || tables.isCurrent(subject) || !own.isAvailable
-        ? undefined
-        : tables.prepare(subject, executor),
+    withDatabase: (work) =>
+      inTest() === undefined
+        ? use({ service: undefined }, (_, database) => work(database))
+        : work(undefined),
+    prepare(subject, executor) {
+      if (inTest() !== undefined || tables.isCurrent(subject)) return undefined
+      return own.isAvailable ? tables.prepare(subject, executor) : tables.verify(executor)
+    },
     onTelemetry(_subject, event) {
       findSimulatedProcess()?.onCommitted(event)
       onTelemetry?.(event)

@@ -105,11 +105,12 @@ export interface Holdfast {
    * The handler runs in a transaction of `db`, and its response commits with its writes. A duplicate gets that response
    * with `Idempotency-Replayed: true`, or 409 after waiting 5 seconds for it. Another method, path, query or body gets
    * 422, and a body that was not parsed gets 400. An error or a status of 400 or more rolls the writes back. Of those,
-   * only a returned 4xx is stored, except for 401, 403, 408, 425 and 429.
+   * only a returned 4xx is stored, except for 401, 403, 408, 425 and 429. After a deadlock or a serialization failure,
+   * the handler runs again.
    *
-   * @throws the errors of the handler and of `db`; HF_DB_TIMEOUT after 30 seconds;
-   *   HF_CONFIG_INVALID without a `caller`, and HF_HANDLER_FAILED for an
-   *   invalid response (effect none). After an error of the COMMIT, the outcome is unknown until the client retries.
+   * @throws the errors of the handler; HF_DB_*, such as HF_DB_TIMEOUT after 30 seconds; HF_CONFIG_INVALID without a
+   *   `caller` or for a wrong `db`; HF_HANDLER_FAILED for a response without a `status` or with a cookie (effect none).
+   *   After HF_DB_COMMIT_UNKNOWN, the outcome is unknown until the client retries.
    * @example
    * const holdfast = connect()
    * expressApp.post('/orders', (req, res) =>
@@ -177,7 +178,7 @@ export function createHoldfast(backend: Backend): Holdfast {
     },
     workflows: { ...workflowsWith(system, committing(transact)), ...own.workflows },
     emit: outboxes.emitWith(committing(transact)),
-    respondOnce: createRespondOnce((executor) => prepare?.({ service: undefined }, executor)),
+    respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
     in(transaction, options = {}) {
       assertKnownOptions('holdfast.in', options, ['principal'])
       const executor = toExecutor(transaction)

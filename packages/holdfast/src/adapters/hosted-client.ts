@@ -2,9 +2,10 @@
  * The client of a process that runs services or a worker. It uses their pools.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import { distributionOf } from '../db/index.ts'
 import type { ServiceContext } from '../execution/context/index.ts'
 import { refreshOverrides } from '../host/index.ts'
-import type { System } from '../model/index.ts'
+import { sharesTables, type System } from '../model/index.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject } from './client-backend.ts'
 import { createHoldfast, type Holdfast, serviceOfSubject } from './holdfast.ts'
@@ -28,6 +29,15 @@ export function createHostedClient(system: System, contexts: readonly ServiceCon
     system,
     transact: (subject, work) => find(subject).calls.transact(work),
     autocommit: (subject, work) => work(find(subject).calls.autocommit),
+    async withDatabase(work) {
+      const context = contexts.find(({ service }) => sharesTables(service)) ?? contexts[0]
+      if (context !== undefined && distributionOf(context.service.db) === undefined)
+        return work(context.database)
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: '`respondOnce` needs a service in this process that does not run on Citus',
+        fix: 'Move the route into a command with an idempotency key.',
+      })
+    },
     onOverride: (subject) => refreshOverrides(find(subject).context),
     onTelemetry: (subject, event) => find(subject).context.onTelemetry(event),
   })

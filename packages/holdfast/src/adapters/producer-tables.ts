@@ -9,6 +9,7 @@
  *   R3. A transaction of the application waits for a migration for at most `WAIT_MS`, because a concurrent index
  *       build may be waiting for that transaction.
  *   R4. Only success is remembered.
+ *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
  */
 import { HoldfastError } from '../base/errors/index.ts'
 import { nodeClock, nodeTimers } from '../base/world/index.ts'
@@ -18,7 +19,9 @@ import {
   type Database,
   type Executor,
   type FeatureTables,
+  findNonAtomicWrites,
   findSchema,
+  mayHaveNonAtomicWrites,
   migrate,
   qualify,
   readApplied,
@@ -63,6 +66,7 @@ export class ProducerTables {
   readonly #ownChecked = new Set<string>()
   readonly #ownChecks = new Map<string, Promise<unknown>>()
   #migratedMs = -Infinity
+  #isVerified = false
 
   constructor(withDatabase: WithDatabase) {
     this.#withDatabase = withDatabase
@@ -111,6 +115,20 @@ export class ProducerTables {
     return { '~schema': migrated.schema, query: (text, params) => executor.query(text, params) }
   }
 
+  /** Implements R5, and returns `executor`. @throws HF_CONFIG_INVALID, HF_DB_* (effect none) */
+  async verify(executor: Executor): Promise<Executor> {
+    if (!this.#isVerified && (await mayHaveNonAtomicWrites(executor))) {
+      const refusal = await this.#withDatabase((database) =>
+        database.transaction({ timeoutMs: WAIT_MS, readOnly: true }, (tx) =>
+          findNonAtomicWrites(tx, 'connect'),
+        ),
+      )
+      if (refusal !== undefined) throw refusal
+    }
+    this.#isVerified = true
+    return executor
+  }
+
   /** Returns `undefined` if there was nothing to migrate. */
   async #check(
     job: Subject['job'],
@@ -119,6 +137,7 @@ export class ProducerTables {
   ): Promise<Migrated | undefined> {
     // The probe is another executor, because a lookup is remembered for each.
     const probe: Executor = { query: (text, params) => executor.query(text, params) }
+    await this.verify(probe)
     const running = this.#migrating.get(kindOf(job))
     if (running !== undefined) return wait(running)
     const schema = await findExistingSchema(probe, job)

@@ -6,6 +6,7 @@
  * that is declared as distributed may write to Citus tables, because it commits in two phases.
  */
 import { HoldfastError } from '../base/errors/index.ts'
+import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
 import { NOT_PERMITTED, sqlStateOf } from './migrations/migration-errors.ts'
 
@@ -19,6 +20,11 @@ const CITUS_FIX =
 const DISTRIBUTED_FIX =
   "Keep Holdfast's own tables local, and create the extension before the service starts instead of in a migration"
 
+/** Returns false if the database has neither Citus nor a foreign-data wrapper. Any role can ask that. */
+export async function mayHaveNonAtomicWrites(executor: Executor): Promise<boolean> {
+  return (await executor.query(SELECT_SOURCES, [])).rows.length > 0
+}
+
 /** Returns HF_CONFIG_INVALID if there are such tables. `subject` names the service and its shard. */
 export async function findNonAtomicWrites(
   tx: Transaction,
@@ -27,7 +33,7 @@ export async function findNonAtomicWrites(
 ): Promise<HoldfastError | undefined> {
   const refusal = (problem: string, fix: string): HoldfastError =>
     new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `a command of '${subject}' could take effect twice, because ${problem}`,
+      detail: `the work of '${subject}' could take effect twice, because ${problem}`,
       fix: `${fix} (docs/failures/non-atomic-commit.md).`,
     })
   for (const { wrapper } of (await tx.query<{ wrapper: string | null }>(SELECT_SOURCES)).rows) {

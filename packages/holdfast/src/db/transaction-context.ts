@@ -9,8 +9,22 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError } from '../base/errors/index.ts'
+import { processState } from '../base/world/index.ts'
 
-const storage = new AsyncLocalStorage<{ isOpen: boolean } | undefined>()
+/** One call of `insideTransaction`. */
+export interface TransactionScope {
+  isOpen: boolean
+  /** Set if the application's own SQL client has opened the transaction. */
+  client?: {
+    /** True while a function of `db` has left its transaction, and that has not committed (O2 in `open-transaction.ts`). */
+    readonly isDetached: () => boolean
+  }
+}
+
+const storage = processState(
+  'transaction-scope',
+  () => new AsyncLocalStorage<TransactionScope | undefined>(),
+)
 
 /** Runs `work` and marks it, and every task that it starts, as inside a transaction. */
 export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
@@ -27,13 +41,15 @@ export function outsideTransaction<T>(work: () => T): T {
   return storage.run(undefined, work)
 }
 
-/**
- * Returns an object that identifies the enclosing open transaction, or `undefined` if there is
- * none.
- */
-export function currentTransaction(): object | undefined {
+/** Returns the enclosing open transaction, or `undefined` if there is none. */
+export function currentTransaction(): TransactionScope | undefined {
   const scope = storage.getStore()
   return scope?.isOpen === true ? scope : undefined
+}
+
+/** Returns true in the tasks that a transaction has started, if their statements could no longer commit with it. */
+export function isDetached(): boolean {
+  return storage.getStore()?.client?.isDetached() === true
 }
 
 /** Returns a function that runs work as inside the current transaction, or outside of any, from another async context. */

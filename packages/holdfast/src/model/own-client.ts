@@ -5,19 +5,39 @@ import type { Dependency } from './dependency.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { invalidDeclaration } from './options.ts'
 
+/**
+ * A value of `db` that runs `work` in a new transaction of the application's own kind, and commits if that resolves.
+ * A worker calls it once when it starts, without a tenant.
+ *
+ * Pass the transaction to `work`. Except with Prisma, TypeORM and Sequelize, also pass the client that has opened it.
+ *
+ * @example
+ * declare const pool: import('postgres').Sql
+ * const db: TransactionFunction<import('postgres').TransactionSql> = (work, { tenant }) =>
+ *   pool.begin(async (tx) => {
+ *     await tx`select set_config('app.tenant', ${tenant ?? ''}, true)`
+ *     await work(tx, pool)
+ *   })
+ */
+export type TransactionFunction<Tx> = (
+  work: (tx: Tx, client?: object) => Promise<void>,
+  context: { readonly tenant: string | undefined },
+) => PromiseLike<unknown>
+
 /** Adds `db` to the options of a declaration. */
 export interface ClientOption<Db> {
   /**
    * The application's Prisma client, TypeORM `DataSource`, Knex, Sequelize, Drizzle or Kysely instance, `pg.Pool` or
-   * postgres.js client. It can also be a `dependency`, or a function that returns the client for each transaction.
+   * postgres.js client, or a `TransactionFunction`. It can also be a `dependency` that provides one of these, or a
+   * function without parameters that returns one.
    *
-   * The client then opens every transaction of this declaration, and `tx` is its own transaction object. It must
-   * reach the worker's database on the primary, with a role that may write Holdfast's tables. Using the client itself
-   * inside a transaction throws HF_DB_OUTSIDE_TRANSACTION.
+   * It then opens every transaction of this declaration, and `tx` is its own transaction object. It must reach the
+   * worker's database on the primary, with a role that may write Holdfast's tables, or the worker does not start. Using
+   * the client itself inside a transaction throws HF_DB_OUTSIDE_TRANSACTION.
    *
    * @defaultValue `tx` runs SQL on one of Holdfast's connections
    */
-  readonly db?: Db
+  readonly db?: Db | TransactionFunction<unknown>
 }
 
 /** The transaction object of a library's root object. A method with overloads is matched by its last one. */
@@ -43,7 +63,11 @@ type TransactionOfClient<Db> = Db extends {
             ? NonNullable<Pg>
             : Db extends { transaction(work: (tx: infer Other) => never): unknown }
               ? Other
-              : never
+              : Db extends () => unknown
+                ? never
+                : Db extends TransactionFunction<infer Own>
+                  ? Own
+                  : never
 
 /** The type of `tx` for a value of the option `db`, or `Default` without one. */
 export type TransactionOf<Db, Default = never> = [Db] extends [undefined]
@@ -106,6 +130,17 @@ interface ClientUser {
   }[]
 }
 
+/** Returns the `db` of each declaration that has one, with the declaration's name. */
+export function listClients({
+  jobs,
+  subscriptions,
+}: ClientUser): readonly { readonly name: string; readonly source: ClientSource }[] {
+  return [
+    ...jobs.map(({ workflow, name, db }) => ({ name: workflow ?? name, db })),
+    ...subscriptions.map(({ event, db }) => ({ name: `${event.contract}.${event.name}`, db })),
+  ].flatMap(({ name, db }) => (db === undefined ? [] : { name, source: db }))
+}
+
 /** Rejects `db` where a guarantee depends on Holdfast's own connections. @throws HF_DECLARATION_INVALID */
 export function assertClientsFit(where: string, service: ClientUser): void {
   const { db, tenancy, streams, dependencies } = service
@@ -117,14 +152,7 @@ export function assertClientsFit(where: string, service: ClientUser): void {
       'has `tenancy`': tenancy !== undefined,
       'has `streams`': streams.length > 0,
     }).find(([, isTrue]) => isTrue) ?? []
-  const users = [
-    ...service.jobs.map((each) => [each.workflow ?? each.name, each.db] as const),
-    ...service.subscriptions.map(
-      (each) => [`${each.event.contract}.${each.event.name}`, each.db] as const,
-    ),
-  ]
-  for (const [name, source] of users) {
-    if (source === undefined) continue
+  for (const { name, source } of listClients(service)) {
     if (conflict !== undefined)
       throw invalidDeclaration(
         where,

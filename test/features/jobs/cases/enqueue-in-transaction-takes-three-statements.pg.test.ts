@@ -22,7 +22,8 @@ for (const query of ['', '?schema=app'])
     const sql = rig.stack.adopt(postgres(rig.url), (each) => each.end())
     const [kysely, orm] = [new Kysely({ dialect: new PostgresDialect({ pool }) }), drizzle(pool)]
     const prisma = {
-      _engine: {},
+      _engine: { transaction() {} },
+      _requestHandler: { request() {} },
       $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
         (await client.query(text, values)).rows,
       $executeRawUnsafe: () => assert.fail(),

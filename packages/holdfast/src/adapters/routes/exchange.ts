@@ -63,7 +63,7 @@ function fromExpress(response: unknown): Exchange {
     async send({ status, headers, body }) {
       invoke(response, 'status', status)
       for (const [name, value] of Object.entries(headers))
-        invoke(response, name === 'set-cookie' ? 'append' : 'setHeader', name, value)
+        invoke(response, 'setHeader', name, value)
       invoke(response, 'end', body)
     },
   }
@@ -185,12 +185,8 @@ function fromHono(context: unknown): Exchange {
     serialize: (body) => JSON.stringify(body),
     // Hono sends only what the route returns.
     isSent: () => false,
-    async send({ status, headers, body }) {
-      const { 'set-cookie': cookies = [], ...others } = headers
-      for (const cookie of [cookies].flat())
-        invoke(context, 'header', 'set-cookie', cookie, { append: true })
-      return invoke(context, 'newResponse', body === '' ? null : body, status, others)
-    },
+    send: async ({ status, headers, body }) =>
+      invoke(context, 'newResponse', body === '' ? null : body, status, headers),
   }
 }
 

@@ -7,13 +7,7 @@
  *   C2. A route scans after its own commit, and never fails because of that.
  */
 import { nodeClock, nodeRandom, randomInteger } from '../../base/world/index.ts'
-import {
-  type TimedLimits,
-  type Executor,
-  inFrameworkSchema,
-  runInTransaction,
-  toExecutor,
-} from '../../db/index.ts'
+import { type Executor, inFrameworkSchema } from '../../db/index.ts'
 import { countInboxRanges, purgeUnlockedInboxRange } from '../../events/index.ts'
 
 /** A range holds at least 500 rows, so cleanup keeps up once a fifth of them have expired. */
@@ -29,9 +23,9 @@ export class KeyCleanup {
   #scannedMs = -Infinity
 
   /** Scans in a transaction of its own, if that is due. */
-  async afterRequest(db: object, limits: TimedLimits): Promise<void> {
+  async afterRequest(transact: (work: (tx: Executor) => Promise<void>) => Promise<void>): Promise<void> {
     if (!this.#takeTurn()) return
-    await runInTransaction(db, limits, (tx) => scan(inFrameworkSchema(toExecutor(tx)))).catch(
+    await transact((tx) => scan(inFrameworkSchema(tx))).catch(
       (error: unknown) =>
         process.emitWarning(`Holdfast could not delete expired idempotency keys: ${String(error)}`),
     )

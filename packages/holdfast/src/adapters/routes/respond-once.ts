@@ -12,33 +12,38 @@
  */
 import { unescape } from 'node:querystring'
 import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { nodeClock, nodeTimers } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
 import {
+  type ClientHandle,
+  type Database,
   type Executor,
   hasMethods,
-  insideTransaction,
-  runInTransaction,
-  shareCurrentTransaction,
   toExecutor,
+  transactThrough,
 } from '../../db/index.ts'
 import {
   type Claim,
   executeOnce,
   fingerprint,
   ONCE_SCOPE,
+  slowFingerprint,
   tryClaimKey,
   whenKeyIsFree,
 } from '../../execution/index.ts'
-import { assertKnownOptions, type TransactionOf } from '../../model/index.ts'
-import { isRepresentableAsJson } from '../../model/serialization/index.ts'
-import { header, problemReply, readEventId, readKey } from '../../rpc/index.ts'
+import { assertKnownOptions, type TransactionOf, unchecked } from '../../model/index.ts'
+import { holdsSecret, isRepresentableAsJson } from '../../model/serialization/index.ts'
+import { header, problemReply, readEventId, readKey, SlowHashQueue } from '../../rpc/index.ts'
 import { type Exchange, type SerializedResponse, toExchange } from './exchange.ts'
 import { KeyCleanup } from './key-cleanup.ts'
 import { type RouteResponse, serializeResponse } from './route-response.ts'
 
 /** Options for `respondOnce`. */
 export interface RespondOnceOptions<Db> {
-  /** The application's Prisma client, TypeORM `DataSource`, Knex, Sequelize, Drizzle or Kysely instance, or pool. */
+  /**
+   * The application's Prisma client, TypeORM `DataSource`, Knex, Sequelize, Drizzle or Kysely instance, or pool, or a
+   * `TransactionFunction`. It must reach the database of `connect`.
+   */
   readonly db: Db
   /** The authenticated user, account or vendor. Callers never share keys, or see each other's responses. */
   readonly caller: string | number | bigint
@@ -62,18 +67,29 @@ export type RespondOnce = <Target extends object, Db extends object>(
   options: RespondOnceOptions<Db>,
   handler: (context: {
     readonly tx: TransactionOf<Db>
-  }) => PromiseLike<RouteResponse | void> | RouteResponse | void,
+  }) => PromiseLike<RouteResponse> | RouteResponse,
 ) => Promise<Target extends { readonly newResponse: unknown } ? Response : void>
 
-/** Creates Holdfast's tables if they may be missing, and returns the executor to use. */
-type Prepare = (executor: Executor) => Promise<Executor> | undefined
+/** Runs a function with the client's own database, once that has been checked. The client of a test has none. */
+export type WithDatabase = <T>(work: (database: Database | undefined) => Promise<T>) => Promise<T>
 
 type Produce = (tx: unknown) => Promise<SerializedResponse>
+
+/** A request's key. */
+interface RouteClaim extends Claim {
+  /** What to compare with the stored fingerprint, if that can be one which version 0.3 has computed. */
+  readonly comparedWith?: Uint8Array
+}
 
 const OPTIONS = ['db', 'caller', 'requireKey', 'key', 'body']
 
 /** With this timeout, a duplicate waits 5 seconds for its key. */
-const LIMITS = { connectTimeoutMs: 5_000, timeoutMs: 30_000, timers: nodeTimers }
+const LIMITS = { connectTimeoutMs: 5_000, timeoutMs: 30_000 }
+
+const ANY_JSON = unchecked()
+
+/** All clients share Node's thread pool. */
+const slowHashes = new SlowHashQueue()
 
 /** These statuses invite the client to repeat the same request. */
 const TRANSIENT_STATUSES = new Set([401, 403, 408, 425, 429])
@@ -92,8 +108,8 @@ class Rollback extends Error {
 }
 
 /** Builds the `respondOnce` of one client. */
-export function createRespondOnce(prepare: Prepare): RespondOnce {
-  const routes = new IdempotentRoutes(prepare)
+export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
+  const routes = new IdempotentRoutes(withDatabase)
   const respondOnce = async (
     target: object,
     options: RespondOnceOptions<object>,
@@ -102,10 +118,12 @@ export function createRespondOnce(prepare: Prepare): RespondOnce {
     assertKnownOptions('respondOnce', options, OPTIONS)
     const exchange = toExchange(target)
     const produce: Produce = async (tx) => {
-      const response = await insideTransaction(async () => {
-        shareCurrentTransaction()
-        return serializeResponse(exchange, await handler({ tx }))
-      }).catch((error: unknown) => Promise.reject(new Rollback(undefined, error)))
+      let response: SerializedResponse
+      try {
+        response = await serializeResponse(exchange, await handler({ tx }))
+      } catch (error) {
+        throw new Rollback(undefined, error)
+      }
       if (response.status >= 400) throw new Rollback(response)
       return response
     }
@@ -123,13 +141,13 @@ export function createRespondOnce(prepare: Prepare): RespondOnce {
 
 /** The transactions of one client's routes. */
 class IdempotentRoutes {
-  readonly #prepare: Prepare
+  readonly #withDatabase: WithDatabase
   readonly #cleanup = new KeyCleanup()
   /** The requests that share this object take turns with a key. */
-  readonly #world = { clock: nodeClock, timers: nodeTimers }
+  readonly #world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
-  constructor(prepare: Prepare) {
-    this.#prepare = prepare
+  constructor(withDatabase: WithDatabase) {
+    this.#withDatabase = withDatabase
   }
 
   /** Returns a response that has committed. @throws Rollback for any other outcome of the handler. */
@@ -140,37 +158,48 @@ class IdempotentRoutes {
   ): Promise<SerializedResponse> {
     const { db } = options
     const claim = await readClaim(exchange, options)
-    if (claim === undefined) return runInTransaction(db, LIMITS, produce)
+    if (claim === undefined) return this.#transact(db, ({ tx }) => produce(tx))
     const response = await whenKeyIsFree({ world: this.#world }, claim, LIMITS, () =>
-      this.#transact(db, claim, produce).catch((error: unknown) => {
+      this.#runOnce(db, claim, produce).catch((error: unknown) => {
         const refusal = error instanceof Rollback ? error.response : undefined
         // A vendor redelivers after any error, and expects the event to be handled then.
         if (refusal === undefined || 'key' in options || !isFinal(refusal.status)) throw error
-        return this.#transact(db, claim, async () => refusal)
+        return this.#runOnce(db, claim, async () => refusal)
       }),
     )
-    await this.#cleanup.afterRequest(db, LIMITS)
+    await this.#cleanup.afterRequest((work) => this.#transact(db, ({ tx }) => work(toExecutor(tx))))
     return response
   }
 
-  async #transact(db: object, claim: Claim, produce: Produce): Promise<SerializedResponse> {
+  async #runOnce(db: object, claim: RouteClaim, produce: Produce): Promise<SerializedResponse> {
     const take = async (inbox: Executor) => ({
-      keyClaim: claim,
+      keyClaim: { ...claim, fingerprint: claim.comparedWith ?? claim.fingerprint },
       isNew: await tryClaimKey(inbox, claim),
     })
-    const stored = await runInTransaction(db, LIMITS, async (tx, restoreRole) => {
-      const given = toExecutor(tx)
-      const executor = (await this.#prepare(given)) ?? given
-      return executeOnce(executor, take, async () => {
+    const stored = await this.#transact(db, ({ tx, afterCallback }) =>
+      executeOnce(toExecutor(tx), take, async () => {
         const { status, headers, body } = await produce(tx)
-        await restoreRole()
+        await afterCallback()
         return { status, body: JSON.stringify({ headers, body }) }
-      })
-    })
+      }),
+    )
     const { headers, body }: Omit<SerializedResponse, 'status'> = JSON.parse(stored.body)
+    // Version 0.3 has stored cookies.
+    const { 'set-cookie': _cookies, ...others } = headers
     const mark = stored.isReplayed ? { [header.replayed]: 'true' } : {}
-    return { status: stored.status, headers: { ...headers, ...mark }, body }
+    return { status: stored.status, headers: { ...others, ...mark }, body }
   }
+
+  #transact<T>(db: object, work: (client: ClientHandle) => Promise<T>): Promise<T> {
+    return this.#withDatabase((database) => {
+      const host = { database, world: this.#world, onErrorAfterCommit: warnAfterCommit }
+      return transactThrough(db, host, LIMITS, (_, client) => work(client))
+    })
+  }
+}
+
+function warnAfterCommit(error: unknown): void {
+  process.emitWarning(`The \`db\` of \`respondOnce\` has failed after its commit: ${String(error)}`)
 }
 
 function isFinal(status: number): boolean {
@@ -181,7 +210,7 @@ function isFinal(status: number): boolean {
 async function readClaim(
   exchange: Exchange,
   options: RespondOnceOptions<object>,
-): Promise<Claim | undefined> {
+): Promise<RouteClaim | undefined> {
   const caller = readCaller(options.caller)
   if (!isComparable(options.body))
     throw new HoldfastError('HF_CONFIG_INVALID', {
@@ -203,12 +232,25 @@ async function readClaim(
   const route =
     exchange.route === undefined ? pathname : prefix + exchange.route.replaceAll(/\/:\w+/g, '/:')
   const scope = `${ONCE_SCOPE}:${JSON.stringify([isWebhook ? 'webhook' : 'route', route, caller])}`
-  const input: unknown[] = [method, pathname]
-  if (!isWebhook) {
-    searchParams.sort()
-    input.push(searchParams.toString(), options.body ?? (await exchange.readBody()))
-  }
-  return { scope, id, fingerprint: fingerprint(input, input, `${scope}\0${id}`) }
+  const salt = `${scope}\0${id}`
+  if (isWebhook) return { scope, id, fingerprint: fingerprint([method, pathname], [method, pathname], salt) }
+  searchParams.sort()
+  const body = options.body ?? (await exchange.readBody())
+  const input = [method, pathname, searchParams.toString(), body]
+  const fast = fingerprint(input, input, salt)
+  if (!hasSecretField(searchParams, body)) return { scope, id, fingerprint: fast }
+  const deadline = Deadline.in(nodeClock, LIMITS.connectTimeoutMs)
+  const slow = await slowHashes.run(deadline, () => slowFingerprint(input, input, salt))
+  // `isSameInput` accepts either half.
+  return { scope, id, fingerprint: slow, comparedWith: Buffer.concat([slow, fast]) }
+}
+
+/** Looks at the names of the fields, as for a command without a schema. Hono has a form as a list of pairs. */
+function hasSecretField(query: URLSearchParams, body: unknown): boolean {
+  const form = Array.isArray(body) && body.every(Array.isArray) ? body : []
+  const fields = [query, form].map((pairs) => Object.fromEntries(Object(pairs)))
+  // A DTO becomes a plain object.
+  return holdsSecret(ANY_JSON, JSON.parse(JSON.stringify([body, fields])))
 }
 
 /** False if different values could have the same JSON. A DTO is compared by its public fields. */
@@ -231,7 +273,7 @@ function readCaller(caller: unknown): string {
 
 /** Returns the response for an error of the protocol, and throws any other (R4). */
 function toProblem(error: unknown): SerializedResponse {
-  if (!isHoldfastError(error) || !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID)/.test(error.code))
+  if (!isHoldfastError(error) || !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|OVERLOADED)/.test(error.code))
     throw error
   const { status, headers, body } = problemReply(error, undefined, { isPublic: true })
   return { status, headers, body: Buffer.from(body).toString() }

@@ -16,7 +16,7 @@ import type { Rows } from '../../model/index.ts'
 import { type Connection, NO_ROWS } from '../connection.ts'
 import { findServerError } from './client-errors.ts'
 import { EndedByCallbackError } from './commit-guard.ts'
-import type { ClientLimits } from './libraries.ts'
+import type { ClientLimits } from './library.ts'
 import { type ClientTransaction, openTransaction } from './open-transaction.ts'
 
 /** The SQLSTATE of every statement in an aborted transaction. */
@@ -32,7 +32,7 @@ export class ClientConnection implements Connection {
   readonly schema: string
   /** Rejects with the library's error if the transaction could not begin. */
   readonly opened: Promise<Opened>
-  /** Runs just before COMMIT. */
+  /** Runs after Holdfast's last write. */
   beforeCommit: (() => Promise<unknown>) | undefined
   /** Asks the server for the outcome (C3). Without it, the library is believed. */
   readStatus: (() => Promise<unknown>) | undefined
@@ -42,14 +42,16 @@ export class ClientConnection implements Connection {
   /** Resolves when the client is done, with its error if it has one. */
   readonly #ended: Promise<{ readonly error: unknown } | undefined>
   #hasEnded = false
+  #hasCommitted = false
 
-  constructor(client: unknown, limits: ClientLimits, schema: string) {
+  constructor(db: unknown, limits: ClientLimits, schema: string) {
     const opened = Promise.withResolvers<Opened>()
     this.schema = schema
     this.opened = opened.promise
-    this.#ended = openTransaction(client, limits, async (transaction) => {
+    this.#ended = openTransaction(db, limits, async (transaction) => {
       opened.resolve({ ...transaction, inCallback: AsyncLocalStorage.snapshot() })
       if ((await this.#decision.promise) === 'rollback') throw new Error('Holdfast rolls back')
+      await this.beforeCommit?.()
     }).then(
       () => void (this.#hasEnded = true),
       (error: unknown) => {
@@ -58,6 +60,10 @@ export class ClientConnection implements Connection {
         return { error }
       },
     )
+  }
+
+  get hasCommitted(): boolean {
+    return this.#hasCommitted
   }
 
   async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
@@ -86,16 +92,17 @@ export class ClientConnection implements Connection {
 
   async #rejectAtEnd(): Promise<never> {
     const error = (await this.#ended)?.error
-    throw error instanceof EndedByCallbackError ? error : connectionLostError(error)
+    const isMistake = error instanceof EndedByCallbackError || isHoldfastError(error, 'HF_CONFIG_INVALID')
+    throw isMistake ? error : connectionLostError(error)
   }
 
   async #commit(): Promise<Rows<never>> {
-    await this.beforeCommit?.()
     if (!this.#hasEnded) this.#decision.resolve('commit')
     const failure = await this.#ended
     const expected = failure === undefined ? 'committed' : 'aborted'
     const status = await (this.readStatus?.().catch(() => undefined) ?? expected)
     if (status === 'committed') {
+      this.#hasCommitted = true
       if (failure !== undefined) this.onErrorAfterCommit?.(failure.error)
       return NO_ROWS
     }

@@ -1,5 +1,6 @@
 /**
- * Runs one of Holdfast's transactions in a transaction that the application's own client opens (ADR 0123).
+ * Runs one of Holdfast's transactions in a transaction that the application's own client opens (ADR 0123). Jobs,
+ * workflows, schedules, subscriptions and idempotent routes all use this implementation.
  *
  * The client acts as a connection pool, so deadlines, retries after conflicts and unknown outcomes are handled as for
  * any other transaction (`../create-database.ts`). The application's statements bypass Holdfast, so this module
@@ -7,32 +8,35 @@
  *
  * Invariants:
  *   T1. The application's code runs only if the client has reached the same database on the same server as Holdfast.
- *       Elsewhere a fence would find no lease, and the work would be claimed again forever.
+ *       Elsewhere a fence would find no lease, and Holdfast could not ask for the outcome of the commit.
  *   T2. If the client gets no connection or loses it, the error is HF_DB_UNREACHABLE, for which work waits.
  *   T3. The isolation level is the client's own, unless the options ask for serializable.
  */
 import { withTimeout } from '../../base/async/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { afterMicrotasks, devHooks, sleep, type World } from '../../base/world/index.ts'
-import { type ErrorSource, reportError } from '../../telemetry/index.ts'
+import { afterMicrotasks, devHooks, sleep, type Timers, type World } from '../../base/world/index.ts'
 import type { ConnectionPool } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
-import type { Database, Transaction, TransactionOptions } from '../database.ts'
+import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'
+import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
-import { assertOutsideTransaction, captureTransaction } from '../transaction-context.ts'
+import { assertOutsideTransaction, captureTransaction, currentTransaction } from '../transaction-context.ts'
 import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
 import { ABORTED_SQLSTATE, ClientConnection } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
-import { allowCommit, explainCommit, forbidCommit } from './commit-guard.ts'
-import { shareCurrentTransaction } from './executor.ts'
-import { adoptClient, SWAP_ROLE } from './open-transaction.ts'
+import { EndedByCallbackError, explainCommit, forbidCommit } from './commit-guard.ts'
 
-/** Holdfast's own access to the database. */
-interface Host extends ErrorSource {
-  readonly database: Database
+/** What the transactions of a client need from Holdfast. */
+export interface ClientHost {
+  /** Holdfast's own connections. The client of a test has none, and believes the library. */
+  readonly database: Database | undefined
   readonly world: Pick<World, 'clock' | 'timers' | 'random'>
+  /** Receives an error that the client has thrown although it has committed, such as that of its own hook. */
+  readonly onErrorAfterCommit: (error: unknown) => void
 }
+
+type Work<T> = (tx: Transaction, client: ClientHandle) => Promise<T>
 
 /** Identifies one database on one running server. A replica and a copy have another start time. */
 const IDENTITY = `current_database()::text || ' ' || extract(epoch from pg_postmaster_start_time())::text`
@@ -52,6 +56,7 @@ const SET_UP = `
       then pg_current_xact_id()::text
     end as id,
     case when $4::boolean then set_config('transaction_read_only', 'on', true) end as readonly,
+    set_config('holdfast.is_open', 'on', true) as marker,
     set_config('statement_timeout', $1::text, true) as statement,
     set_config('lock_timeout', $2::text, true) as lock,
     set_config('idle_in_transaction_session_timeout', $3::text, true) as idle`
@@ -62,6 +67,12 @@ interface Setup {
   readonly isolation: string
   readonly id: string | null
 }
+
+/** Selects the current role, and whether this is still the transaction of `SET_UP`. It then sets the role `$1`. */
+const SWAP_ROLE = `
+  select current_setting('role') as role,
+    coalesce(current_setting('holdfast.is_open', true) = 'on', false) as "isOpen",
+    set_config('role', $1::text, true) as next`
 
 /** Selects the status of the transaction `$1`, unless the server is no longer the one with the identity `$2`. */
 const SELECT_STATUS = `select pg_xact_status($1::text::xid8) as status where ${IDENTITY} = $2`
@@ -90,12 +101,12 @@ const STATUS_DELAYS_MS = [5, 25, 125, 625]
  * Returns the status of a transaction whose COMMIT the client has finished. PostgreSQL reports the error of a COMMIT
  * before it marks the transaction as aborted, so the transaction can still be in progress for a moment.
  */
-async function readStatus({ database, world }: Host, { id, identity }: Setup): Promise<unknown> {
+async function readStatus(database: Database, timers: Timers, { id, identity }: Setup): Promise<unknown> {
   for (let reads = 0; ; reads += 1) {
     const status = (await database.query(SELECT_STATUS, [id, identity])).rows[0]?.['status']
     const delayMs = STATUS_DELAYS_MS[reads]
     if (status !== 'in progress' || delayMs === undefined) return status
-    await sleep(world.timers, delayMs)
+    await sleep(timers, delayMs)
   }
 }
 
@@ -103,16 +114,17 @@ async function readStatus({ database, world }: Host, { id, identity }: Setup): P
  * Works like `Database.transaction`, and sets `tx.client`. The transaction uses none of Holdfast's connections, so
  * `options.share` does not apply.
  *
- * @throws HF_CONFIG_INVALID (effect none) if `client` is not a client, or leads to another database (T1).
+ * @param db - A client, or a function that runs a callback in a transaction.
+ * @throws HF_CONFIG_INVALID (effect none) if Holdfast cannot guard `db`, or if it leads to another database (T1).
  */
 export function transactThrough<T>(
-  client: unknown,
-  host: Host,
+  db: unknown,
+  host: ClientHost,
   options: TransactionOptions,
-  work: (tx: Transaction) => Promise<T>,
+  work: Work<T>,
 ): Promise<T> {
   assertOutsideTransaction('the database')
-  const pool = new ClientPool(client, host, options)
+  const pool = new ClientPool(db, host, options)
   return openDatabase(pool, host.world).transaction({ ...options, share: undefined }, (tx) =>
     pool.run(tx, work),
   )
@@ -121,87 +133,85 @@ export function transactThrough<T>(
 /** Opens the attempts of one transaction, one at a time. */
 class ClientPool implements ConnectionPool {
   readonly exclusive = false
-  readonly #client: unknown
-  readonly #library: string
-  readonly #host: Host
+  readonly #db: unknown
+  readonly #host: ClientHost
   readonly #options: TransactionOptions
   #current: { readonly connection: ClientConnection; readonly setup: Setup } | undefined
 
-  constructor(client: unknown, host: Host, options: TransactionOptions) {
-    this.#client = client
-    this.#library = adoptClient(client).name
+  constructor(db: unknown, host: ClientHost, options: TransactionOptions) {
+    this.#db = db
     this.#host = host
     this.#options = options
   }
 
   async acquire(waitMsMax: number): Promise<ClientConnection> {
-    const { database, world } = this.#host
+    const { database, world, onErrorAfterCommit } = this.#host
     const delay = devHooks.beforeClientTransaction?.()
     if (delay !== undefined) await delay
-    const target = targets.get(database) ?? (await readTarget(database, waitMsMax))
+    const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
     // Holdfast's own deadline comes first.
     const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
     const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
-    const connection = new ClientConnection(this.#client, limits, target.schema)
+    const connection = new ClientConnection(this.#db, limits, target?.schema ?? DEFAULT_SCHEMA)
     let setup: Setup
     try {
       setup = await withTimeout(world.timers, waitMsMax, this.#setUp(connection))
-    } catch (cause) {
+    } catch (error) {
       connection.release()
-      throw new HoldfastError('HF_DB_UNREACHABLE', {
-        detail: `the ${this.#library} client of \`db\` could not begin a transaction`,
-        fix: 'Check that the client is connected, and that its pool has a free connection. The cause has its error.',
-        effect: 'none',
-        cause,
-      })
+      throw explainBegin(error)
     }
-    if (setup.identity !== target.identity) {
+    connection.onErrorAfterCommit = onErrorAfterCommit
+    this.#current = { connection, setup }
+    if (database === undefined) return connection
+    if (setup.identity !== target?.identity) {
       // An embedded database has only one connection, which Holdfast now needs.
       connection.release()
       const { identity } = await readTarget(database, waitMsMax)
       // The server has restarted or failed over since Holdfast last looked.
       if (identity === setup.identity) return this.acquire(waitMsMax)
-      throw otherDatabaseError(this.#library, setup.identity, identity)
+      throw otherDatabaseError(setup.identity, identity)
     }
     if (setup.id === null && this.#options.readOnly !== true) {
       connection.release()
-      throw await readOnlyError(this.#library, database)
+      throw await readOnlyError(database)
     }
     if (database.isServer === true && setup.id !== null)
-      connection.readStatus = () => readStatus(this.#host, setup)
-    connection.onErrorAfterCommit = (error) =>
-      reportError(this.#host, `${this.#library} after its commit`, error)
-    this.#current = { connection, setup }
+      connection.readStatus = () => readStatus(database, world.timers, setup)
     return connection
   }
 
   async close(): Promise<void> {}
 
   /** Runs `work` in the transaction that was acquired last. */
-  async run<T>(tx: Transaction, work: (tx: Transaction) => Promise<T>): Promise<T> {
-    assert(this.#current !== undefined, 'each attempt has a connection')
+  async run<T>(tx: Transaction, work: Work<T>): Promise<T> {
+    const scope = currentTransaction()
+    assert(this.#current !== undefined && scope !== undefined, 'each attempt has a connection')
     const { connection, setup } = this.#current
     const opened = await connection.opened
     // Holdfast otherwise ends a transaction only if it has sent a statement itself.
     await tx.queryAll([])
-    tx.client = { tx: opened.tx, isolation: setup.isolation, onStatement: opened.onStatement }
-    shareCurrentTransaction()
+    let resumed: Promise<void> | undefined
+    const client: ClientHandle = {
+      tx: opened.tx,
+      isolation: setup.isolation,
+      onStatement: (listener) => opened.gate.listen(listener),
+      afterCallback() {
+        opened.gate.noteReturn()
+        return (resumed ??= restoreRole(connection, setup))
+      },
+    }
+    tx.client = client
+    scope.client = { isDetached: () => opened.hasLeft() && !connection.hasCommitted }
     const inTransaction = captureTransaction()
-    let value: T
     try {
       await forbidCommit(connection)
-      // A library can keep its current transaction in the async context, as Sequelize does with CLS.
-      value = await opened.inCallback(() => inTransaction(() => work(tx)))
+      // A library can keep its current transaction in the async context, as nestjs-cls does.
+      const value = await opened.inCallback(() => inTransaction(() => work(tx, client)))
+      await client.afterCallback()
+      return value
     } catch (error) {
       throw await explainFailure(connection, explainCommit(error))
     }
-    opened.noteReturn()
-    await allowCommit(connection).catch(explainAborted)
-    // The application may have switched to a role that cannot write Holdfast's tables. Deferred triggers expect that role.
-    const { rows } = await connection.query<Setup>(SWAP_ROLE, [setup.role]).catch(explainAborted)
-    const role = rows[0]?.role
-    if (role !== setup.role) connection.beforeCommit = () => connection.query(SWAP_ROLE, [role])
-    return value
   }
 
   async #setUp(connection: ClientConnection): Promise<Setup> {
@@ -216,23 +226,45 @@ class ClientPool implements ConnectionPool {
   }
 }
 
-function otherDatabaseError(library: string, found: string, own: string): HoldfastError {
+/** The application may have switched to a role that cannot write Holdfast's tables. Deferred triggers expect that role. */
+async function restoreRole(connection: ClientConnection, setup: Setup): Promise<void> {
+  const { rows } = await connection
+    .query<{ role: string; isOpen: boolean }>(SWAP_ROLE, [setup.role])
+    .catch(explainAborted)
+  const [{ role, isOpen } = { role: '', isOpen: false }] = rows
+  if (!isOpen) throw new EndedByCallbackError()
+  if (role !== setup.role) connection.beforeCommit = () => connection.query(SWAP_ROLE, [role])
+}
+
+/** Libraries do not put a password into the error of a connection. */
+function explainBegin(cause: unknown): HoldfastError {
+  if (isHoldfastError(cause, 'HF_CONFIG_INVALID')) return cause
+  const reason = String(Object(findServerError(cause) ?? cause).message ?? cause)
+  return new HoldfastError('HF_DB_UNREACHABLE', {
+    detail: `\`db\` could not begin a transaction: ${reason.trim() || String(Object(cause).code)}`,
+    fix: 'Check that the client is connected, and that its pool has a free connection.',
+    effect: 'none',
+    cause,
+  })
+}
+
+function otherDatabaseError(found: string, own: string): HoldfastError {
   const [foundName, ownName] = [found, own].map((each) => each.slice(0, each.lastIndexOf(' ')))
   const place =
     foundName === ownName ? 'another server, such as a replica' : `the database '${foundName}'`
   return new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the ${library} client of \`db\` is connected to ${place}, but Holdfast uses '${ownName}' on its own server, so the two cannot commit together`,
-    fix: 'Give the client and the worker the same database on the primary.',
+    detail: `\`db\` is connected to ${place}, but Holdfast uses '${ownName}' on its own server, so the two cannot commit together`,
+    fix: 'Give `db` and Holdfast the same database on the primary.',
   })
 }
 
 /** A server that rejects Holdfast's writes too is an outage, and not a mistake. */
-async function readOnlyError(library: string, database: Database): Promise<HoldfastError> {
+async function readOnlyError(database: Database): Promise<HoldfastError> {
   const text = `select where current_setting('transaction_read_only') = 'on'`
   if ((await database.query(text)).rowCount > 0)
     return new HoldfastError('HF_DB_READ_ONLY', { detail: 'the server rejects all writes' })
   return new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the transactions of the ${library} client of \`db\` are read-only`,
+    detail: 'the transactions of `db` are read-only',
     fix: 'Pass a client that can write.',
   })
 }

@@ -8,7 +8,7 @@
  * Rejected: a deferred trigger, which `set constraints all immediate` would fire, and checks in each library, which
  * miss scripts and procedures.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
 import type { Executor } from '../connection.ts'
 import { sqlTag } from '../statement-tags.ts'
 import { findServerError } from './client-errors.ts'
@@ -19,6 +19,9 @@ const REFUSAL = 'Holdfast commits this transaction, so do not commit it yourself
 const DECLARE = `declare hf_commit_guard cursor with hold for select current_setting('${REFUSAL}') ${sqlTag('commit-guard')}`
 
 const CLOSE = `close hf_commit_guard ${sqlTag('commit-guard')}`
+
+/** The server's log quotes the name. */
+const ABORT = `select current_setting('Holdfast rolls this transaction back')`
 
 const NO_CURSOR_SQLSTATE = '34000'
 
@@ -53,6 +56,17 @@ export async function allowCommit(executor: Executor): Promise<void> {
     const hasEnded = findServerError(error)?.code === NO_CURSOR_SQLSTATE
     throw hasEnded ? new EndedByCallbackError(error) : error
   })
+}
+
+/**
+ * Makes the server refuse every later statement of the transaction. It waits for those that the library has already
+ * queued. Returns false if the transaction had ended, or the connection is lost.
+ */
+export function abortTransaction(executor: Executor): Promise<boolean> {
+  return executor.query(ABORT, []).then(
+    () => false,
+    (error: unknown) => !isHoldfastError(error) && findServerError(error) !== undefined,
+  )
 }
 
 /** Replaces the server's error for a forbidden COMMIT, and returns any other as it is. */

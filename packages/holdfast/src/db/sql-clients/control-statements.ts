@@ -32,8 +32,3 @@ export function listControls(text: string): readonly Control[] {
 export function hasEnding(text: string): boolean {
   return listControls(text).includes('end')
 }
-
-/** Returns true if the text ends its transaction and does nothing else, as a library's own COMMIT or ROLLBACK does. */
-export function isEnding(text: string): boolean {
-  return listControls(text).join() === 'end'
-}

@@ -15,21 +15,13 @@ import { devHooks } from '../../base/world/index.ts'
 import type { Rows, SqlExecutor } from '../../model/index.ts'
 import { registerClient } from '../framework-schema.ts'
 import { assertOutsideTransaction, currentTransaction } from '../transaction-context.ts'
-import type { Send } from './drivers.ts'
 import { toJsonStatement } from './json-rows.ts'
-import { findLibrary, LIBRARY_NAMES } from './libraries.ts'
+import { findLibrary, LIBRARY_NAMES } from './libraries/index.ts'
+import type { Send } from './library.ts'
 import { member } from './members.ts'
-
-/** The transactions that Holdfast has opened through a client of the application. X3 does not apply in them. */
-const sharedTransactions = new WeakSet<object>()
 
 /** The results of `toExecutor`. */
 const executors = new WeakSet<object>()
-
-/** Lets the rest of the current Holdfast transaction pass a library's transaction to `toExecutor`. */
-export function shareCurrentTransaction(): void {
-  sharedTransactions.add(currentTransaction() ?? {})
-}
 
 /**
  * Returns an executor for the transaction object of Prisma, TypeORM (an `EntityManager` or a `QueryRunner`), Knex,
@@ -54,14 +46,13 @@ export function toExecutor(tx: unknown): SqlExecutor {
   const send = library.sender(tx)
   const executor: SqlExecutor = {
     async query(text, params = []) {
-      if (!sharedTransactions.has(currentTransaction() ?? executor))
+      if (currentTransaction()?.client === undefined)
         assertOutsideTransaction(`a ${library.name} transaction`)
       return runStatement(send, text, params)
     },
   }
   executors.add(executor)
-  const shared = library.sharedBy(tx)
-  if (Object(shared) === shared) registerClient(executor, Object(shared))
+  registerClient(executor, library.sharedBy(tx))
   return executor
 }
 

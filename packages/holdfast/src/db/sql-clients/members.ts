@@ -1,4 +1,12 @@
-/** Reads, calls and intercepts the members of objects from libraries that Holdfast does not import. */
+/**
+ * Reads, checks and intercepts the members of objects from libraries that Holdfast does not import.
+ *
+ * Each file in `libraries/` lists the members that it needs, as an object of the same shape. That object is both the
+ * type of the library's value and the check of it, so a guard cannot be skipped because a member was renamed.
+ */
+import { HoldfastError } from '../../base/errors/index.ts'
+
+type Method = (...args: never[]) => unknown
 
 /** Returns the member at the end of `path`, or `undefined` if any part of it is missing. */
 export function member(object: unknown, ...path: readonly string[]): unknown {
@@ -12,38 +20,75 @@ export function hasMethods(object: unknown, ...names: readonly string[]): boolea
 
 /** Calls a method. @throws TypeError if there is none. */
 export function invoke(object: unknown, name: string, ...args: readonly unknown[]): unknown {
-  const method = member(object, name)
-  if (typeof method !== 'function') throw new TypeError(`the SQL client has no method '${name}'`)
-  return Reflect.apply(method, object, args)
+  const found = member(object, name)
+  if (typeof found !== 'function') throw new TypeError(`the object has no method '${name}'`)
+  return Reflect.apply(found, object, args)
 }
 
-/** Receives the arguments of a call, and throws to prevent it. */
-export type Check = (...args: readonly unknown[]) => void
+/** Stands for a method in a list of members. */
+export function method<F extends Method>(): F {
+  // Only its `typeof` is used.
+  return method as unknown as F
+}
 
-/** Makes a method of the object itself run `check` first. It does nothing if there is no such method. */
-export function intercept(object: unknown, name: string, check: Check): void {
-  const method = member(object, name)
-  if (typeof method !== 'function') return
-  Reflect.set(Object(object), name, function (this: unknown, ...args: unknown[]): unknown {
-    check(...args)
-    return Reflect.apply(method, this, args)
+/** Stands for a member that only some versions have, or that is not always set. */
+export function optional<T>(): T | undefined {
+  return undefined
+}
+
+/**
+ * Returns `value` with the type of `members`. Each member must have the same `typeof` as in that list.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) if one is missing.
+ */
+export function expectMembers<T extends object>(library: string, value: unknown, members: T): T {
+  const missing = findMissing(value, members)
+  if (missing !== undefined) throw missingMemberError(library, missing)
+  // The check has just compared the two.
+  return value as T
+}
+
+function findMissing(value: unknown, members: object): string | undefined {
+  for (const [name, expected] of Object.entries(members)) {
+    const actual = member(value, name)
+    if (typeof expected === 'object') {
+      if (Object(actual) !== actual) return name
+      const inner = findMissing(actual, expected)
+      if (inner !== undefined) return `${name}.${inner}`
+    } else if (expected !== undefined && typeof actual !== typeof expected) return name
+  }
+  return undefined
+}
+
+/** Creates the error for a version or a wrapper of a library that Holdfast cannot guard. */
+export function missingMemberError(library: string, name: string): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `the object of ${library} has no \`${name}\`, which Holdfast needs in order to keep a write from committing twice`,
+    fix: "Pass the library's own object for PostgreSQL, and not a wrapper or a mock. Use a version that docs/reference/support.md lists.",
   })
 }
 
-/** Works like `intercept` for an object that others use too, by returning a proxy. Calling it as a template tag is also checked. */
-export function withCheck(object: unknown, names: readonly string[], check: Check): object {
-  const call = (method: unknown, args: unknown[], isChecked: boolean): unknown => {
-    if (isChecked) check(...args)
-    return typeof method === 'function' ? Reflect.apply(method, object, args) : undefined
-  }
-  return new Proxy<object>(Object(object), {
-    apply: (target, _, args) => call(target, args, member(args[0], 'raw') !== undefined),
-    get(target, key) {
-      const value: unknown = Reflect.get(target, key)
-      if (typeof value !== 'function' || key === 'constructor') return value
-      // A proxy keeps the members of a function, such as the `typed` of postgres.js.
-      const isChecked = names.includes(String(key))
-      return new Proxy(value, { apply: (method, _, args) => call(method, args, isChecked) })
-    },
+/** Replaces a method of the object itself. `replacement` receives the original, which is bound to the receiver. */
+export function replaceMethod<K extends string, F extends Method>(
+  object: Record<K, F>,
+  name: K,
+  replacement: (original: F, ...args: Parameters<F>) => unknown,
+): void {
+  const original = object[name]
+  Reflect.set(object, name, function (this: unknown, ...args: Parameters<F>): unknown {
+    // `bind` keeps the signature.
+    return replacement(original.bind(this) as F, ...args)
+  })
+}
+
+/** Makes a method run `check` first, which throws to prevent the call. */
+export function intercept<K extends string, F extends Method>(
+  object: Record<K, F>,
+  name: K,
+  check: (...args: Parameters<F>) => void,
+): void {
+  replaceMethod(object, name, (original, ...args) => {
+    check(...args)
+    return original(...args)
   })
 }

@@ -1,111 +1,68 @@
-/** The parts from which each library builds its `gateStatements` (`libraries.ts`). */
-import { EndedByCallbackError } from './commit-guard.ts'
-import { hasEnding, isEnding } from './control-statements.ts'
-import { type Check, intercept, member } from './members.ts'
+/** Decides about each statement of a transaction that Holdfast has opened (O1 and O4 in `open-transaction.ts`). */
+import { EndedByCallbackError, openNestedError } from './commit-guard.ts'
+import { listControls } from './control-statements.ts'
+import { notOpenError } from './library.ts'
 
-/** What Holdfast does before a statement of the application, in a transaction that it has opened. */
-export interface StatementGate {
-  /** Throws if the transaction has ended, or is about to roll back. */
-  readonly check: () => void
-  /** Receives the text of the statement, and throws if that would undo Holdfast's own writes. */
-  readonly observe: (text: string) => void
-  /** The number of nested transactions of `withNesting` that have not ended. */
-  openNested: number
-}
+/** The gate also sees the savepoints of Holdfast's own transaction. */
+const OWN_SAVEPOINT = /^rollback to savepoint hf_/
 
-/** Returns the SQL of a string, a tagged template or a library's query object. */
-export function textOf(query: unknown): string {
-  const text = Array.isArray(query)
-    ? query.join('?')
-    : (member(query, 'text') ?? member(query, 'sql') ?? query)
-  return typeof text === 'string' ? text : ''
-}
+/** The gate of one transaction. */
+export class StatementGate {
+  readonly #library: string
+  #phase: 'running' | 'returned' | 'sealed' | 'ended' = 'running'
+  #hasLateRollback = false
+  #listener: ((text: string) => void) | undefined
 
-/** Checks and observes the first argument of a call. It refuses a ROLLBACK, after which statements would autocommit. */
-export function passAll(gate: StatementGate): Check {
-  return (query) => {
-    const text = textOf(query)
-    gate.check()
-    gate.observe(text)
-    if (hasEnding(text)) throw new EndedByCallbackError()
+  constructor(library: string) {
+    this.#library = library
   }
-}
 
-/** Like `passAll`, for a method with which the library also ends its transaction. */
-export function passUnlessEnding(gate: StatementGate): Check {
-  return (query) => {
-    const text = textOf(query)
-    if (isEnding(text)) gate.observe(text)
-    else passAll(gate)(text)
+  /** True once a COMMIT or a ROLLBACK has been issued. */
+  get hasEnded(): boolean {
+    return this.#phase === 'ended'
   }
-}
 
-const checksByConnection = new WeakMap<object, Check>()
-
-/**
- * Observes a pooled connection of `pg` while a transaction holds it. If the application ends that transaction in SQL,
- * its later statements are refused, because the library does not notice that they would autocommit.
- */
-export function observeConnection(
-  connection: object,
-  gate: StatementGate,
-  isHeld: () => boolean,
-): void {
-  if (!checksByConnection.has(connection))
-    intercept(connection, 'query', (query) => checksByConnection.get(connection)?.(query))
-  let hasEnded = false
-  checksByConnection.set(connection, (query) => {
-    if (!isHeld()) return
-    const text = textOf(query)
-    hasEnded ||= hasEnding(text)
-    gate.observe(text)
-    if (hasEnded && !isEnding(text)) throw new EndedByCallbackError()
-  })
-}
-
-/**
- * Reports the savepoints of methods that run a callback in a nested transaction, and whose own statements cannot be
- * seen. `wrap` gates the nested transaction.
- */
-export function withNesting(
-  tx: object,
-  names: readonly string[],
-  gate: StatementGate,
-  wrap: (nested: unknown) => unknown,
-): object {
-  const nest = async (method: Function, self: unknown, args: unknown[]): Promise<unknown> => {
-    const run = async (callback: Function, nested: unknown): Promise<unknown> => {
-      const result: unknown = callback(wrap(nested))
-      // postgres.js also accepts a list of queries.
-      const value = await (names.includes('savepoint') && Array.isArray(result)
-        ? Promise.all(result)
-        : result)
-      // While Prisma unwinds the savepoints, it would take the end of this one for the outermost COMMIT.
-      gate.check()
-      return value
-    }
-    const wrapped = args.map((each) =>
-      typeof each === 'function' ? (nested: unknown) => run(each, nested) : each,
-    )
-    gate.check()
-    gate.observe('savepoint hf_nested')
-    gate.openNested += 1
-    try {
-      return await Reflect.apply(method, self, wrapped)
-    } catch (error) {
-      gate.observe('rollback to hf_nested')
-      throw error
-    } finally {
-      gate.openNested -= 1
-      gate.observe('release hf_nested')
-    }
+  /** Receives a statement just before it is queued, and throws to refuse it. */
+  pass(text: string): void {
+    const controls = listControls(text)
+    // A library sends ROLLBACK after a COMMIT that has failed, so this passes even after the end.
+    if (controls.join() === 'end') return this.end()
+    this.assertOpen()
+    if (controls.includes('end')) this.refuseEnding()
+    const isRollback = controls.includes('rollback to') && !OWN_SAVEPOINT.test(text)
+    if (this.#phase === 'sealed' && (isRollback || controls.includes('savepoint')))
+      throw openNestedError()
+    this.#hasLateRollback ||= isRollback && this.#phase === 'returned'
+    this.#listener?.(text)
   }
-  return new Proxy(tx, {
-    get(target, key) {
-      const value: unknown = Reflect.get(target, key)
-      return names.includes(String(key)) && typeof value === 'function'
-        ? new Proxy(value, { apply: nest })
-        : value
-    },
-  })
+
+  /** Refuses the application's own COMMIT or ROLLBACK. The callback may rely on it, so all later statements are refused too. */
+  refuseEnding(): never {
+    this.end()
+    throw new EndedByCallbackError()
+  }
+
+  assertOpen(): void {
+    if (this.hasEnded) throw notOpenError(this.#library)
+  }
+
+  /** Sets the function that sees each statement. */
+  listen(listener: (text: string) => void): void {
+    this.#listener = listener
+  }
+
+  /** Notes that the application's callback has returned. Call it before the writes that record the work. */
+  noteReturn(): void {
+    if (this.#phase === 'running') this.#phase = 'returned'
+  }
+
+  /** Throws if those writes may have been rolled back, and refuses all savepoints from now on. */
+  seal(): void {
+    if (this.#hasLateRollback) throw openNestedError()
+    if (!this.hasEnded) this.#phase = 'sealed'
+  }
+
+  end(): void {
+    this.#phase = 'ended'
+  }
 }

@@ -17,7 +17,7 @@ import {
   SERVICE_BUCKET,
   sqlTag,
 } from '../../db/index.ts'
-import { copyForAttempt } from '../../execution/index.ts'
+import { awaitQueries, copyForAttempt } from '../../execution/index.ts'
 import { type Job, slotsOf } from '../../model/index.ts'
 import type { AnyJobContext } from './attempt.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
@@ -36,11 +36,8 @@ export function implementSchedule(job: Job): Job {
   const run = async (context: AnyJobContext): Promise<unknown> => {
     const prepared = await handler.prepare?.(context as never)
     const work = async (scope: object): Promise<void> => {
-      await handler.run({
-        ...scope,
-        slot: context.slot,
-        prepared: copyForAttempt(prepared),
-      } as never)
+      const own = { ...scope, slot: context.slot, prepared: copyForAttempt(prepared) }
+      await awaitQueries(handler.run(own as never))
     }
     return context.complete(work, { timeout: `${timeoutMs}ms` })
   }

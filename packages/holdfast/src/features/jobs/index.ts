@@ -98,7 +98,7 @@ export {
   type JobParent,
   toRow as toJobRow,
 } from './enqueue.ts'
-export { commitFenced, TRANSACTION_MS } from './fenced-commit.ts'
+export { commitFenced, type FencedTransaction, TRANSACTION_MS } from './fenced-commit.ts'
 export { WriteRetrier } from './write-retrier.ts'
 export { updateGroupSql, updateHeldSql } from './lease.ts'
 export { withShortLockWaits } from './lock-waits.ts'

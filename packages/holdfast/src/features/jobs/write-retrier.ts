@@ -2,6 +2,7 @@
  * Repeats the fenced writes of one attempt while the database is unavailable, so that its function need not run again.
  */
 import { exponentialBackoffMs } from '../../base/async/index.ts'
+import { describeError } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { classifyError, errorCodeOf, HANDOVER_MS } from '../../execution/work/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
@@ -70,7 +71,7 @@ export class WriteRetrier {
     const nowMs = this.#context.world.clock.monotonicMs()
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return
     this.#loggedMs = nowMs
-    const fields = { id: this.#id, code: errorCodeOf(error) }
+    const fields = { id: this.#id, code: errorCodeOf(error), reason: describeError(error) }
     createLogger(this.#context).warn(
       'the database has not accepted a write, which is being repeated',
       fields,

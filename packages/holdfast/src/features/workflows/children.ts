@@ -39,7 +39,7 @@ import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
 import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { type InputOf, reviveChildren } from './repaired-children.ts'
-import { type ChildRequest, runAsCaller } from './requests.ts'
+import type { ChildRequest } from './requests.ts'
 import type { WorkflowRuntime } from './runtime.ts'
 import { type Children, type PivotState, taskOf } from './states.ts'
 import { cancelDescendants, PARENT_REASON, type Query, readDescendants } from './tree.ts'
@@ -337,7 +337,7 @@ async function readPage(
     limit: PAGE_ITEMS,
   }
   // The function was declared for this database and this child.
-  const inputs = await runAsCaller(look.request, () => items(page as never))
+  const inputs = await items(page as never)
   if (!Array.isArray(inputs) || inputs.length > PAGE_ITEMS)
     throw invalidValue(
       `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,

@@ -11,6 +11,7 @@
  *       timeout, unless the transaction is the pivot or the last step.
  *   U4. Once a step has returned, trouble with the database repeats only the save.
  */
+import { AsyncResource } from 'node:async_hooks'
 import { Wakeup } from '../../base/async/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { devHooks } from '../../base/world/index.ts'
@@ -34,11 +35,13 @@ import {
   type WorkAttempt,
 } from '../../execution/work/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
+import { awaitQueries } from '../../execution/index.ts'
 import type { Workflow } from '../../model/index.ts'
 import type { WorkflowScope } from '../../telemetry/index.ts'
 import {
   type AttemptOptions,
   commitFenced,
+  type FencedTransaction,
   correctRetention,
   deriveKey,
   recordingCalls,
@@ -579,12 +582,14 @@ export class WorkflowAttempt implements WorkAttempt {
     scope: WorkflowScope,
     attempt: { hasStarted: boolean },
   ): Promise<Prepared> {
+    // The workflow's function must not continue in the async context of this step's transaction.
+    const outside = new AsyncResource('holdfast.run')
     const work = async (tx: Transaction, context: { readonly tx: unknown }): Promise<Prepared> => {
       attempt.hasStarted = true
       delete scope.abortCode
       // After a conflict at the commit, this runs again. The workflow's function has then already continued past the
       // step, and may have changed the variables that the step reads, so it is replayed.
-      this.#replay ??= await Replay.of(this.#source, this.#journal)
+      this.#replay ??= await outside.runInAsyncScope(() => Replay.of(this.#source, this.#journal))
       const current = this.#replay.requests.get(action.request.name) ?? action.request
       let outcome: StepOutcome
       try {
@@ -595,7 +600,7 @@ export class WorkflowAttempt implements WorkAttempt {
       }
       if (outcomeOfScope(scope) !== undefined) throw new Rollback()
       const ended = this.#toEnded(action, outcome, this.#nowMs)
-      const next = await this.#prepare((journal) => recordOutcome(journal, ended))
+      const next = await outside.runInAsyncScope(() => this.#prepare((journal) => recordOutcome(journal, ended)))
       if (next.isOverdue) throw new Rollback()
       return next
     }
@@ -603,7 +608,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const hasOption = 'timeoutMs' in request && request.name !== ON_COMPENSATED
     const { serviceContext } = this.#options
     const runsApplication = !('items' in request) || typeof request.items === 'function'
-    return commitFenced(runsApplication ? serviceContext : withoutClient(serviceContext), {
+    const transaction: FencedTransaction<Prepared> = {
       lease: { ...this.lease, commits: this.#commits },
       timeoutMs: 'timeoutMs' in request ? request.timeoutMs : CHILDREN_MS,
       subject: `step '${request.name}'`,
@@ -612,7 +617,11 @@ export class WorkflowAttempt implements WorkAttempt {
         : 'Move the slow work to a job',
       work,
       save: ({ save }) => this.#statementsOf(save),
-    })
+    }
+    // `db` opens the transaction in the caller's context, to which it may add its own.
+    return runAsCaller(request, () =>
+      commitFenced(runsApplication ? serviceContext : withoutClient(serviceContext), transaction),
+    )
   }
 
   async #execute(
@@ -651,9 +660,7 @@ export class WorkflowAttempt implements WorkAttempt {
     } as never
     devHooks.beforeStep?.()
     const returned = endings.accept(
-      await runAsCaller(request, () =>
-        isCompensation ? request.compensate?.(own) : request.work(own),
-      ),
+      await awaitQueries(isCompensation ? request.compensate?.(own) : request.work(own)),
     )
     const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()

@@ -5,7 +5,7 @@
  *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
  *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
  */
-import { openExecutor, transact } from '../../execution/index.ts'
+import { awaitQueries, openExecutor, transact } from '../../execution/index.ts'
 import { currentPrincipal } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import {
@@ -43,7 +43,7 @@ export async function runRead<T>(
   const { isolation = 'read committed' } = db
   const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
   const run = async (tx: Transaction): Promise<T> =>
-    work(tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')))
+    awaitQueries(work(tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only'))))
   try {
     return await (route?.(run) ?? transact(serviceContext, options, run))
   } catch (cause) {

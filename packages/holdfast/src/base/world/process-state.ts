@@ -1,0 +1,8 @@
+/** State that belongs to the process. Two bundles can each contain Holdfast, and share the application's SQL client. */
+
+/** Returns the value that the first copy of Holdfast has created under `name`. If its shape changes, rename it. */
+export function processState<T>(name: string, create: () => T): T {
+  const key = Symbol.for(`holdfast.${name}`)
+  if (!(key in globalThis)) Object.defineProperty(globalThis, key, { value: create() })
+  return Reflect.get(globalThis, key)
+}

@@ -1,0 +1,43 @@
+/** Knex. */
+import { type Callback, guardMethod, kindIf, type Library, notOpenError } from '../library.ts'
+import { expectMembers, hasMethods, member, method } from '../members.ts'
+import { gateConnection, pgSender } from './pg.ts'
+
+const NAME = 'Knex'
+
+const CLIENT = {
+  transaction: method<(work: Callback) => Promise<unknown>>(),
+  client: {
+    /** That of a transaction always returns the same connection. */
+    acquireConnection: method<() => Promise<unknown>>(),
+    config: {},
+  },
+}
+
+const TRANSACTION = { ...CLIENT, isCompleted: method<() => unknown>() }
+
+export const knex: Library = {
+  name: NAME,
+  kindOf: (value) =>
+    kindIf(
+      hasMethods(value, 'raw') && hasMethods(member(value, 'client'), 'acquireConnection'),
+      member(value, 'isTransaction') === true,
+    ),
+  sender(tx) {
+    const trx = expectMembers(NAME, tx, TRANSACTION)
+    return async (statement, params) => {
+      const connection = await trx.client.acquireConnection()
+      if (trx.isCompleted()) throw notOpenError(NAME)
+      return pgSender(NAME, connection)(statement, params)
+    }
+  },
+  sharedBy: (tx) => expectMembers(NAME, tx, TRANSACTION).client.config,
+  guard: (client) =>
+    guardMethod(NAME, expectMembers(NAME, client, CLIENT).client, 'acquireConnection'),
+  transact: async (client, work) => expectMembers(NAME, client, CLIENT).transaction(work),
+  async gate(tx, gate) {
+    const trx = expectMembers(NAME, tx, TRANSACTION)
+    gateConnection(NAME, await trx.client.acquireConnection(), gate, () => !trx.isCompleted())
+    return { tx }
+  },
+}

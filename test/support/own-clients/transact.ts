@@ -1,0 +1,16 @@
+/** Opens a transaction as Holdfast does, without a worker. */
+import { nodeClock, nodeRandom, nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
+import { type ClientHandle, transactThrough } from '../../../packages/holdfast/src/db/index.ts'
+
+const HOST = {
+  database: undefined,
+  world: { clock: nodeClock, timers: nodeTimers, random: nodeRandom },
+  onErrorAfterCommit() {},
+}
+
+export function transact<T>(
+  db: object,
+  work: (tx: unknown, client: ClientHandle) => PromiseLike<T>,
+): Promise<T> {
+  return transactThrough(db, HOST, { timeoutMs: 120_000 }, async (_, client) => work(client.tx, client))
+}
