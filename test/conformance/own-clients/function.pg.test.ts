@@ -46,15 +46,26 @@ test('each kind of work tells the function its tenant', async (t) => {
     id: String,
     run: (w) => w.transaction('record', async ({ tx }) => void (await record(tx, 'step'))),
   })
-  const listener = subscribe(placed, async ({ tx }) => void (await record(tx, 'event')), { subscriber: 'listener', db })
-  const worker = await startWorker({ jobs: [place], workflows: [flow], subscriptions: [listener], environment })
+  const listener = subscribe(placed, async ({ tx }) => void (await record(tx, 'event')), {
+    subscriber: 'listener',
+    db,
+  })
+  const worker = await startWorker({
+    jobs: [place],
+    workflows: [flow],
+    subscriptions: [listener],
+    environment,
+  })
   t.after(() => worker.drain())
 
   await worker.jobs.enqueue(place, undefined, { tenant: 'ada' })
   await worker.workflows.start(flow, 'a', { tenant: 'bob' })
   await worker.settle()
 
-  assert.deepEqual(new Set(await takeOrders()), new Set(['job for ada', 'step for bob', 'event for ada']))
+  assert.deepEqual(
+    new Set(await takeOrders()),
+    new Set(['job for ada', 'step for bob', 'event for ada']),
+  )
 })
 
 const MISTAKES: Readonly<Record<string, readonly [TransactionFunction<unknown>, RegExp]>> = {
@@ -75,12 +86,11 @@ for (const [name, [db, message]] of Object.entries(MISTAKES))
   })
 
 test('O5: nothing commits if the function joins an enclosing transaction', async () => {
-  await knex
-    .transaction(async (outer) => {
-      const db: TransactionFunction<unknown> = (work) => work(outer, knex)
-      const joined = transact(db, (tx) => own.insert(tx, 'joined'))
-      await assert.rejects(joined, /has joined an enclosing transaction/)
-    })
+  await knex.transaction(async (outer) => {
+    const db: TransactionFunction<unknown> = (work) => work(outer, knex)
+    const joined = transact(db, (tx) => own.insert(tx, 'joined'))
+    await assert.rejects(joined, /has joined an enclosing transaction/)
+  })
 
   assert.deepEqual(await takeOrders(), [])
 })

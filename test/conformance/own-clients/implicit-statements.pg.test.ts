@@ -46,7 +46,7 @@ test('inside a transaction, the client of postgres.js builds fragments but sends
   t.after(() => db.end())
 
   await transact(db, async (tx) => {
-      await Object(tx)`select ${db`1`} order by 1 ${db.unsafe('desc')}`
-      await assert.rejects(async () => db`select 1`, { code: 'HF_DB_OUTSIDE_TRANSACTION' })
+    await Object(tx)`select ${db`1`} order by 1 ${db.unsafe('desc')}`
+    await assert.rejects(async () => db`select 1`, { code: 'HF_DB_OUTSIDE_TRANSACTION' })
   })
 })

@@ -200,7 +200,11 @@ test("the content type selects Fastify's response schema, unless there is a cust
     app: FastifyInstance = Fastify(),
   ): Promise<string> => {
     app.post('/', { schema: { response: { [status]: { content } } } }, (_request, reply) =>
-      holdfast.respondOnce(reply, { db, caller: 1 }, () => ({ status: 200, headers, body: { a: 1, b: 2 } })),
+      holdfast.respondOnce(reply, { db, caller: 1 }, () => ({
+        status: 200,
+        headers,
+        body: { a: 1, b: 2 },
+      })),
     )
     return (await app.inject({ method: 'POST', url: '/' })).body
   }
@@ -222,7 +226,9 @@ test('a returned `Headers` is sent, and a `File` in the option `body` is rejecte
   const post = async (body: unknown): Promise<Response> =>
     new Hono()
       .onError((error, c) => c.text(error.message, 500))
-      .post('/', (c) => holdfast.respondOnce(c, { db, caller: 1, body }, () => ({ status: 200, headers })))
+      .post('/', (c) =>
+        holdfast.respondOnce(c, { db, caller: 1, body }, () => ({ status: 200, headers })),
+      )
       .request('/', { method: 'POST', headers: { 'idempotency-key': randomUUID() } })
   class Upload {
     name = 'a'

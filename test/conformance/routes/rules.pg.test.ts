@@ -124,10 +124,10 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       assert.equal((await one.countOrders()) + (await other.countOrders()), 1)
     })
 
-    test('a retry after a lost commit response gets the stored response', async () => {
+    test('after a lost commit response, the server is asked for the outcome', async () => {
       await using app = await start(() => (proxy.loseNextCommit(), { status: 201 }))
 
-      assert.deepEqual(await sendTwice(app), ['500', '201 replayed'])
+      assert.deepEqual(await sendTwice(app), ['201', '201 replayed'])
       assert.equal(await app.countOrders(), 1)
     })
 
@@ -149,7 +149,9 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a handler cannot commit by itself', async () => {
-      await using app = await start(async ({ tx }) => (await own.run(tx, 'commit'), { status: 200 }))
+      await using app = await start(
+        async ({ tx }) => (await own.run(tx, 'commit'), { status: 200 }),
+      )
 
       assert.deepEqual(await sendTwice(app), ['500', '500'])
       assert.match((await send(app)).text, /HF_DB_OUTSIDE_TRANSACTION/)
@@ -205,7 +207,9 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       const router = express
         .Router()
         .post('/orders', (_req, res) => holdfast.respondOnce(res, options, () => ({ status: 200 })))
-        .post('/hook', (_req, res) => holdfast.respondOnce(res, { ...options, key: 'e' }, () => ({ status: 200 })))
+        .post('/hook', (_req, res) =>
+          holdfast.respondOnce(res, { ...options, key: 'e' }, () => ({ status: 200 })),
+        )
       const server = express().use(express.json()).use('/shops/:id', router)
       await using app = await listening(server.listen(0, '127.0.0.1'))
 
@@ -219,7 +223,10 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a duplicate gets 409 while the original hangs, in any process', async () => {
-      const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<RouteResponse>()]
+      const [entered, released] = [
+        Promise.withResolvers<void>(),
+        Promise.withResolvers<RouteResponse>(),
+      ]
       await using one = await start(() => (entered.resolve(), released.promise))
       await using other = await start()
       const key = randomUUID()

@@ -39,8 +39,10 @@ const pg: OwnClient = {
       ...withWays({
         'a promise': async (tx = db, id) => tx.query(INSERT, [id]),
         'a callback': (tx = db, id) => promisify(tx.query).call(tx, INSERT, [id]),
-        'a named statement': async (tx = db, id) => tx.query({ name: 'insert', text: INSERT, values: [id] }),
-        'a script': async (tx = db, id) => tx.query(`select 1; insert into orders (id) values ('${id}')`),
+        'a named statement': async (tx = db, id) =>
+          tx.query({ name: 'insert', text: INSERT, values: [id] }),
+        'a script': async (tx = db, id) =>
+          tx.query(`select 1; insert into orders (id) values ('${id}')`),
       }),
       run: async (tx = db, text) => tx.query(text),
       async begin(work) {
@@ -72,8 +74,10 @@ const postgresJs = (module: 'postgres' | 'postgres-4'): OwnClient => ({
       ...withWays({
         'a template': async (tx = db, id) => tx`insert into orders ${tx({ id })}`,
         '`unsafe`': async (tx = db, id) => tx.unsafe(INSERT, [id]),
-        'a simple query': async (tx = db, id) => tx.unsafe(`select 1; insert into orders (id) values ('${id}')`).simple(),
-        'a cursor': async (tx = db, id) => drain(tx.unsafe(`${INSERT} returning id`, [id]).cursor()),
+        'a simple query': async (tx = db, id) =>
+          tx.unsafe(`select 1; insert into orders (id) values ('${id}')`).simple(),
+        'a cursor': async (tx = db, id) =>
+          drain(tx.unsafe(`${INSERT} returning id`, [id]).cursor()),
       }),
       run: async (tx = db, text) => tx.unsafe(text),
       begin: (work) => db.begin(work),
@@ -99,8 +103,10 @@ const typeorm: OwnClient = {
       db,
       ...withWays({
         '`insert`': (tx = db.manager, id) => tx.insert(Order, { id }),
-        "a repository's `save`": (tx = db.manager, id) => tx.getRepository(Order).save([{ id }, { id: `${id} b` }]),
-        'a query builder': (tx = db.manager, id) => tx.createQueryBuilder().insert().into(Order).values({ id }).execute(),
+        "a repository's `save`": (tx = db.manager, id) =>
+          tx.getRepository(Order).save([{ id }, { id: `${id} b` }]),
+        'a query builder': (tx = db.manager, id) =>
+          tx.createQueryBuilder().insert().into(Order).values({ id }).execute(),
         '`query`': (tx = db.manager, id) => tx.query(INSERT, [id]),
       }),
       run: (tx = db.manager, text) => tx.query(text),
@@ -128,7 +134,8 @@ const knex: OwnClient = {
       db,
       ...withWays({
         'a builder': (tx = db, id) => tx('ORDERS').insert({ ID: id }),
-        '`transacting`': (tx, id) => (tx ? db('orders').transacting(tx) : db('orders')).insert({ id }),
+        '`transacting`': (tx, id) =>
+          (tx ? db('orders').transacting(tx) : db('orders')).insert({ id }),
         '`raw`': (tx = db, id) => tx.raw('insert into orders (id) values (?)', [id]),
         '`batchInsert`': (tx = db, id) => tx.batchInsert('orders', [{ id }, { id: `${id} b` }], 1),
       }),
@@ -184,9 +191,11 @@ const kysely: OwnClient = {
       db,
       ...withWays({
         'a builder': async (tx = db, id) => tx.insertInto('orders').values({ id }).execute(),
-        'a template': async (tx = db, id) => sql`insert into orders (id) values (${id})`.execute(tx),
+        'a template': async (tx = db, id) =>
+          sql`insert into orders (id) values (${id})`.execute(tx),
         'a compiled query': async (tx = db, id) => tx.executeQuery(CompiledQuery.raw(INSERT, [id])),
-        'a derived instance': async (tx = db, id) => tx.withoutPlugins().withSchema('public').insertInto('orders').values({ id }).execute(),
+        'a derived instance': async (tx = db, id) =>
+          tx.withoutPlugins().withSchema('public').insertInto('orders').values({ id }).execute(),
       }),
       run: async (tx = db, text) => sql.raw(text).execute(tx),
       begin: (work) => db.transaction().execute(work),
@@ -210,7 +219,8 @@ const drizzle = (driver: OwnClient): OwnClient => ({
       ...withWays({
         'a builder': async (tx = db, id) => tx.insert(orders).values({ id }),
         '`execute`': async (tx = db, id) => tx.execute(`insert into orders (id) values ('${id}')`),
-        'a prepared statement': async (tx = db, id) => tx.insert(orders).values({ id }).prepare('insert').execute(),
+        'a prepared statement': async (tx = db, id) =>
+          tx.insert(orders).values({ id }).prepare('insert').execute(),
       }),
       run: async (tx = db, text) => tx.execute(text),
       begin: (work) => db.transaction(work),
@@ -237,7 +247,10 @@ const prisma: OwnClient = {
     const $allOperations = ({ args, query }: { args: unknown; query: Function }) => query(args)
     const db = base.$extends({ query: { $allOperations } })
     const nestedWrite: Way = async (tx = db, id) => {
-      const connectOrCreate = [id, `${id} b`].map((each) => ({ where: { id: each }, create: { id: each } }))
+      const connectOrCreate = [id, `${id} b`].map((each) => ({
+        where: { id: each },
+        create: { id: each },
+      }))
       return tx.batches.create({ data: { id, orders: { connectOrCreate } } })
     }
     return {
@@ -249,7 +262,9 @@ const prisma: OwnClient = {
       }),
       run: async (tx = db, text) => tx.$executeRawUnsafe(text),
       begin: (work) => db.$transaction(work, { maxWait: 120_000, timeout: 120_000 }),
-      ...((major > 7 || (major === 7 && minor >= 5)) && { nest: (tx, work) => tx.$transaction(work, { timeout: 120_000 }) }),
+      ...((major > 7 || (major === 7 && minor >= 5)) && {
+        nest: (tx, work) => tx.$transaction(work, { timeout: 120_000 }),
+      }),
       close: () => base.$disconnect().then(() => pool?.end()),
     }
   },
@@ -305,24 +320,35 @@ const prismaEngine: OwnClient = {
         },
       },
       _engine: {
-        async transaction(action: string, _headers: object, { id = randomUUID() }: { id?: string }) {
+        async transaction(
+          action: string,
+          _headers: object,
+          { id = randomUUID() }: { id?: string },
+        ) {
           const client = action === 'start' ? await pool.connect() : clients.get(id)
           if (client === undefined) return { id }
           if (action === 'start') clients.set(id, client)
           else clients.delete(id)
-          await runAsPrisma(client, action === 'start' ? 'begin' : action, []).finally(() => action !== 'start' && client.release())
+          await runAsPrisma(client, action === 'start' ? 'begin' : action, []).finally(
+            () => action !== 'start' && client.release(),
+          )
           return { id }
         },
       },
     }
     const methodsOf = (transaction?: { kind: 'itx'; id: string }) => {
       const request = async (query: string, values: unknown[]) =>
-        shared._requestHandler.request({ transaction, protocolQuery: { query: { arguments: { query, values } } } })
+        shared._requestHandler.request({
+          transaction,
+          protocolQuery: { query: { arguments: { query, values } } },
+        })
       return {
         ...shared,
         [Symbol.for('prisma.client.transaction.id')]: transaction?.id,
-        $queryRawUnsafe: async (text: string, ...values: unknown[]) => (await request(text, values)).rows,
-        $executeRawUnsafe: async (text: string, ...values: unknown[]) => (await request(text, values)).rowCount,
+        $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
+          (await request(text, values)).rows,
+        $executeRawUnsafe: async (text: string, ...values: unknown[]) =>
+          (await request(text, values)).rowCount,
       }
     }
     const db = {

@@ -12,7 +12,8 @@ const OUTSIDE = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
 export async function testExecutor(client: OwnClient, url: string): Promise<void> {
   const own = await client.open(url)
   const transact = <T>(work: (tx: unknown) => Promise<T>) => transactWith(own.db, work)
-  const begin = (work: (tx: unknown) => Promise<unknown>) => own.begin(async (tx) => void (await work(tx)))
+  const begin = (work: (tx: unknown) => Promise<unknown>) =>
+    own.begin(async (tx) => void (await work(tx)))
   const rollBack = (tx: unknown) => own.run(tx, 'rollback')
   const count = async (id: string): Promise<number> =>
     (await queryOnce(url, `select from orders where id = $$${id}$$`)).length

@@ -4,7 +4,8 @@
 type Untyped = any
 
 /** Creates the tables. They have no keys, so a write that is repeated shows as a second row. */
-export const ORDERS = 'create table orders (id text, cents int, batch_id text); create table batches (id text)'
+export const ORDERS =
+  'create table orders (id text, cents int, batch_id text); create table batches (id text)'
 
 /** Inserts an order, and perhaps further ones whose IDs begin with its own. Without `tx`, it uses the root object. */
 export type Way = (tx: Untyped, id: string) => PromiseLike<unknown>

@@ -9,6 +9,7 @@ import { job } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
+import { eventually } from '../eventually.ts'
 import { send, serveExpress } from '../idempotent-routes.ts'
 import { nest, type OpenClient, ORDERS, type OwnClient } from './own-client.ts'
 import { transact } from './transact.ts'
@@ -115,15 +116,24 @@ export async function testRollback(clients: readonly OwnClient[], url: string): 
 
         if (client.name.startsWith('postgres.js'))
           check('a callback survives the loss of its connection', async () => {
-            const resumed = Promise.withResolvers<void>()
-
-            await transact(own.db, async (tx) => {
+            const failing = transact(own.db, async (tx) => {
               const [{ pid }] = await Object(tx)`select pg_backend_pid() as pid`
               await outside(() => pool.query('select pg_terminate_backend($1)', [pid]))
-              await resumed.promise
-            }).catch(ignore)
-            resumed.resolve()
+              // The client has reconnected when this succeeds.
+              await outside(() =>
+                eventually(
+                  () =>
+                    begin(async () => {}).then(
+                      () => true,
+                      () => false,
+                    ),
+                  'it is back',
+                ),
+              )
+              await own.insert(tx, 'late')
+            })
 
+            await assert.rejects(failing)
             assert.deepEqual(await takeWrites(), [])
             await assertHarmless(async () => {})
           })

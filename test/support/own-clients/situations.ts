@@ -72,7 +72,10 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   'a sibling that rejects before a write': {
     outcome: 'failed',
     work: (a) =>
-      Promise.all([a.detach(a.reported.then(() => a.write('late'))), rejectAfter(a.write('early'))]),
+      Promise.all([
+        a.detach(a.reported.then(() => a.write('late'))),
+        rejectAfter(a.write('early')),
+      ]),
   },
   'a sibling that rejects during a nested transaction': {
     outcome: 'failed',
@@ -92,7 +95,9 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
       if (a.call > 1) return
       await a.run(`insert into orders (id) values ('conflict')`)
       // These belong to a transaction that has failed, so they must be missing.
-      void a.detach(writeSeveral({ ...a, writeOptional: (id) => a.writeOptional(`undone ${id}`) }, 10))
+      void a.detach(
+        writeSeveral({ ...a, writeOptional: (id) => a.writeOptional(`undone ${id}`) }, 10),
+      )
     },
   },
   // One of these lengths puts the error between Holdfast's last statement and the COMMIT.
@@ -136,7 +141,11 @@ const SCHEMA = `${ORDERS};
 const COUNT = `select id, count(*)::int from orders where starts_with(id, $1) group by id`
 
 /** Runs a callback in one of Holdfast's transactions, and returns whether that was reported as committed. */
-type Entry = (db: object, work: (tx: unknown, expire: () => void) => Promise<unknown>, isTimed: boolean) => Promise<boolean>
+type Entry = (
+  db: object,
+  work: (tx: unknown, expire: () => void) => Promise<unknown>,
+  isTimed: boolean,
+) => Promise<boolean>
 
 const ambient = new AsyncLocalStorage<{ tx: unknown }>()
 
@@ -162,7 +171,11 @@ export async function testSituations(
   await pool.query(SCHEMA)
   let currentDb: object = pool
   let body: (transaction: Function) => Promise<void>
-  const runner = job({ name: 'runner', db: () => currentDb, run: ({ transaction }) => body(transaction) })
+  const runner = job({
+    name: 'runner',
+    db: () => currentDb,
+    run: ({ transaction }) => body(transaction),
+  })
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
   const worker = await startWorker({ jobs: [runner], environment, lease: '5m' })
 
@@ -171,7 +184,9 @@ export async function testSituations(
       const { promise, resolve } = Promise.withResolvers<boolean>()
       currentDb = db
       body = (transaction) =>
-        transaction(({ tx }: { tx: unknown }) => work(tx, ignore), { timeout: isTimed ? '60ms' : '60s' }).then(
+        transaction(({ tx }: { tx: unknown }) => work(tx, ignore), {
+          timeout: isTimed ? '60ms' : '60s',
+        }).then(
           () => resolve(true),
           () => resolve(false),
         )
@@ -182,7 +197,9 @@ export async function testSituations(
       // The limit of a route is fixed, so the test fires its timer.
       const { mock: timers } = mock.method(globalThis, 'setTimeout')
       const expire = (): void =>
-        void timers.calls.findLast(({ arguments: [, ms = 0] }) => ms > 6_000 && ms < 30_000 && ms % 1 !== 0)?.arguments[0]()
+         timers.calls
+          .findLast(({ arguments: [, ms = 0] }) => ms > 6_000 && ms < 30_000 && ms % 1 !== 0)
+          ?.arguments[0]()
       const app = new Hono().onError((_, c) => c.body(null, 500))
       app.post('/', (c) =>
         worker.respondOnce(c, { db, caller: 'ada' }, async ({ tx }) => {
@@ -211,7 +228,8 @@ export async function testSituations(
       },
       writeOptional: async (id) => way(current(), prefix + id),
       run: async (text) => own.run(current(), text),
-      nest: async (inner) => nest(own, current(), async (tx) => void (await inner(actionsOf(() => tx, expire)))),
+      nest: async (inner) =>
+        nest(own, current(), async (tx) => void (await inner(actionsOf(() => tx, expire)))),
       detach: (started) => (detached.push(started.catch(ignore)), started),
       timeOut: () => (expire(), reported.promise),
       reported: reported.promise,
@@ -229,13 +247,23 @@ export async function testSituations(
     // The pool has one connection, so this waits for the rollback. What follows may then meet the next caller.
     await own.begin(async (tx) => void (await own.run(tx, 'select 1')))
     reported.resolve()
-    await Promise.all([...detached, own.begin(async (tx) => void (await own.run(tx, 'select 1'))).then(ignore, ignore)])
+    await Promise.all([
+      ...detached,
+      own.begin(async (tx) => void (await own.run(tx, 'select 1'))).then(ignore, ignore),
+    ])
 
     const { rows } = await pool.query<{ id: string; count: number }>(COUNT, [prefix])
     if (outcome !== 'either') assert.equal(hasCommitted, outcome === 'committed')
-    const wrong = rows.filter(({ id, count }) => !hasCommitted || count > 1 || id.includes('undone'))
+    const wrong = rows.filter(
+      ({ id, count }) => !hasCommitted || count > 1 || id.includes('undone'),
+    )
     assert.deepEqual(wrong, [])
-    if (hasCommitted) for (const id of required) assert.ok(rows.some((row) => row.id === id), `${id} is missing`)
+    if (hasCommitted)
+      for (const id of required)
+        assert.ok(
+          rows.some((row) => row.id === id),
+          `${id} is missing`,
+        )
   }
 
   const combinations = Object.entries(entries).flatMap(([entryName, entry]) =>

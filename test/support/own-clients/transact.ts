@@ -1,5 +1,9 @@
 /** Opens a transaction as Holdfast does, without a worker. */
-import { nodeClock, nodeRandom, nodeTimers } from '../../../packages/holdfast/src/base/world/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../../packages/holdfast/src/base/world/index.ts'
 import { type ClientHandle, transactThrough } from '../../../packages/holdfast/src/db/index.ts'
 
 const HOST = {
@@ -12,5 +16,7 @@ export function transact<T>(
   db: object,
   work: (tx: unknown, client: ClientHandle) => PromiseLike<T>,
 ): Promise<T> {
-  return transactThrough(db, HOST, { timeoutMs: 120_000 }, async (_, client) => work(client.tx, client))
+  return transactThrough(db, HOST, { timeoutMs: 120_000 }, async (_, client) =>
+    work(client.tx, client),
+  )
 }

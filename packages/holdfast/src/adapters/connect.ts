@@ -113,7 +113,10 @@ export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
     registerClient(result, own)
     return result
   }
-  const use = <T>(subject: Subject, work: (calls: DatabaseCalls, database: Database) => Promise<T>): Promise<T> => {
+  const use = <T>(
+    subject: Subject,
+    work: (calls: DatabaseCalls, database: Database) => Promise<T>,
+  ): Promise<T> => {
     own.assertOpen()
     return own.use(async ({ calls, database }) => {
       await tables.prepareOwn(subject, calls.autocommit)

@@ -81,7 +81,7 @@ export async function awaitQueries<T>(returned: T | PromiseLike<T>): Promise<T> 
   const value = await returned
   if (!Array.isArray(value) || !value.some((each) => hasMethods(each, 'then'))) return value
   // The caller gets the results in place of the queries.
-  return Promise.all(value) as Promise<T>
+  return Promise.all(value)
 }
 
 async function findClient(serviceContext: ServiceContext, source: ClientSource): Promise<unknown> {

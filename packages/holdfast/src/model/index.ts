@@ -475,4 +475,10 @@ export type {
   WorkOverride,
   WorkPage,
 } from './jobs/work-filter.ts'
-export { type ClientSource, dependencyOf, listClients, type TransactionFunction, type TransactionOf } from './own-client.ts'
+export {
+  type ClientSource,
+  dependencyOf,
+  listClients,
+  type TransactionFunction,
+  type TransactionOf,
+} from './own-client.ts'

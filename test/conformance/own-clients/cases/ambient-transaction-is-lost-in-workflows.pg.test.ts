@@ -11,7 +11,10 @@ import { queryOnce } from '../../../support/postgres-cluster.ts'
 test("a step has the ambient transaction and its caller's stores, and a later step has no transaction", async (t) => {
   const url = await freshPostgresUrl()
   await queryOnce(url, 'create table notes (text text)')
-  const [storage, author] = [new AsyncLocalStorage<Map<string, unknown>>(), new AsyncLocalStorage<string>()]
+  const [storage, author] = [
+    new AsyncLocalStorage<Map<string, unknown>>(),
+    new AsyncLocalStorage<string>(),
+  ]
   Sequelize.useCLS({
     run: (work: () => void) => storage.run(new Map(storage.getStore()), work),
     bind: (work: () => void) => work,
@@ -20,7 +23,9 @@ test("a step has the ambient transaction and its caller's stores, and a later st
   })
   const db = new Sequelize(url, { logging: false })
   const addNote = async (): Promise<void> =>
-    void (await db.query('insert into notes values ($1)', { bind: [author.getStore() ?? 'nobody'] }))
+    void (await db.query('insert into notes values ($1)', {
+      bind: [author.getStore() ?? 'nobody'],
+    }))
   const flow = workflow({
     name: 'flow',
     db,
@@ -30,7 +35,10 @@ test("a step has the ambient transaction and its caller's stores, and a later st
       return w.step('look', () => storage.getStore() === undefined)
     },
   })
-  const worker = await startWorker({ workflows: [flow], environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' } })
+  const worker = await startWorker({
+    workflows: [flow],
+    environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' },
+  })
   t.after(() => worker.drain().then(() => db.close()))
   t.after(() => Reflect.deleteProperty(Sequelize, '_cls'))
 

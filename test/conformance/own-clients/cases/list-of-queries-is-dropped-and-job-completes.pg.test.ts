@@ -24,9 +24,22 @@ test('each kind of transaction runs the list', async (t) => {
       return complete(({ tx }) => transfer(tx, 'complete'))
     },
   })
-  const failing = job({ name: 'failing', db, run: ({ fail }) => fail('no'), onFailed: ({ tx }) => transfer(tx, 'onFailed') })
-  const flow = workflow({ name: 'flow', db, id: String, run: (w) => w.transaction('move', ({ tx }) => transfer(tx, 'step')) })
-  const listener = subscribe(moved, ({ tx }) => transfer(tx, 'event'), { subscriber: 'listener', db })
+  const failing = job({
+    name: 'failing',
+    db,
+    run: ({ fail }) => fail('no'),
+    onFailed: ({ tx }) => transfer(tx, 'onFailed'),
+  })
+  const flow = workflow({
+    name: 'flow',
+    db,
+    id: String,
+    run: (w) => w.transaction('move', ({ tx }) => transfer(tx, 'step')),
+  })
+  const listener = subscribe(moved, ({ tx }) => transfer(tx, 'event'), {
+    subscriber: 'listener',
+    db,
+  })
   const worker = await startWorker({
     jobs: [move, failing],
     workflows: [flow],
@@ -41,5 +54,8 @@ test('each kind of transaction runs the list', async (t) => {
   await worker.settle()
 
   const rows = await db`select way from ledger group by way having count(*) = 2`
-  assert.deepEqual(new Set(rows.map(({ way }) => way)), new Set(['transaction', 'complete', 'onFailed', 'step', 'event']))
+  assert.deepEqual(
+    new Set(rows.map(({ way }) => way)),
+    new Set(['transaction', 'complete', 'onFailed', 'step', 'event']),
+  )
 })

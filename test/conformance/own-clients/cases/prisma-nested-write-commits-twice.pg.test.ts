@@ -31,7 +31,8 @@ for (const cause of ['a timeout', 'a promise that rejects'])
     }
     async function rejectOnce(): Promise<void> {
       if (calls > 1 || cause === 'a timeout') return
-      const hasBegun = async () => (await queryOnce(url, 'select from inserts where is_called')).length > 0
+      const hasBegun = async () =>
+        (await queryOnce(url, 'select from inserts where is_called')).length > 0
       await outside(() => eventually(hasBegun, 'the write has begun'))
       throw new RangeError('not yet')
     }
@@ -42,15 +43,23 @@ for (const cause of ['a timeout', 'a promise that rejects'])
       run({ transaction }) {
         calls += 1
         const timeout = calls === 1 && cause === 'a timeout' ? '450ms' : '60s'
-        return transaction(async ({ tx }) => void (await Promise.all([write(tx), rejectOnce()])), { timeout })
+        return transaction(async ({ tx }) => void (await Promise.all([write(tx), rejectOnce()])), {
+          timeout,
+        })
       },
     })
-    const worker = await startWorker({ jobs: [credit], environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' } })
+    const worker = await startWorker({
+      jobs: [credit],
+      environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' },
+    })
     t.after(() => worker.drain().then(() => own.close()))
 
     const { id } = await worker.jobs.enqueue(credit, undefined)
     await worker.settle()
 
     assert.deepEqual([(await worker.jobs.get(credit, id))?.status, calls], ['completed', 2])
-    assert.deepEqual((await queryOnce(url, 'select id from orders order by id')).map((row) => row['id']), ids)
+    assert.deepEqual(
+      (await queryOnce(url, 'select id from orders order by id')).map((row) => row['id']),
+      ids,
+    )
   })

@@ -15,7 +15,14 @@ test("each copy can enqueue in a transaction, and neither commits apart from the
   const outfile = join(folder, 'copy.mjs')
   const contents = `export { job } from './index.ts'; export { connect } from './adapters/connect.ts'`
   const resolveDir = join(import.meta.dirname, '../../../../packages/holdfast/src')
-  await build({ stdin: { contents, resolveDir }, outfile, bundle: true, packages: 'external', platform: 'node', format: 'esm' })
+  await build({
+    stdin: { contents, resolveDir },
+    outfile,
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+  })
   const copy = await import(outfile)
   const environment = { DATABASE_URL: await freshPostgresUrl(), HOLDFAST_LOG_OUTPUT: 'none' }
   const db = postgres(environment.DATABASE_URL)
@@ -26,7 +33,9 @@ test("each copy can enqueue in a transaction, and neither commits apart from the
     db,
     run: ({ complete }) =>
       complete(async ({ tx }) => {
-        await client.jobs.enqueue(mail, 'apart').catch((error: unknown) => codes.push(Object(error).code))
+        await client.jobs
+          .enqueue(mail, 'apart')
+          .catch((error: unknown) => codes.push(Object(error).code))
         await client.in(tx).jobs.enqueue(mail, 'joined')
       }),
   })

@@ -8,13 +8,19 @@ import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 
 const url = await freshPostgresUrl('jobs')
-await queryOnce(url, `do $$ begin create role wrong_db_guest login password 'guest'; exception when duplicate_object then end $$`)
+await queryOnce(
+  url,
+  `do $$ begin create role wrong_db_guest login password 'guest'; exception when duplicate_object then end $$`,
+)
 const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
 
 const MISTAKES: Readonly<Record<string, readonly [Partial<URL>, RegExp]>> = {
   'another database': [{ pathname: '/postgres' }, /is connected to the database 'postgres'/],
   'a role that cannot log in': [{ username: 'misspelled_role' }, /misspelled_role/],
-  'a role without privileges': [{ username: 'wrong_db_guest', password: 'guest' }, /'wrong_db_guest' may not write hf.job/],
+  'a role without privileges': [
+    { username: 'wrong_db_guest', password: 'guest' },
+    /'wrong_db_guest' may not write hf.job/,
+  ],
 }
 
 for (const [name, [mistake, detail]] of Object.entries(MISTAKES))

@@ -9,7 +9,10 @@ const signUp = { email: 'ada@example.com', password: 'summer48213' }
 const request = { key: 'k', path: '/refunds', body: JSON.stringify(signUp) }
 
 /** The fingerprint that version 0.3 has stored. */
-const FAST = hash('sha256', `once:["route","/refunds","ada"]\0k${JSON.stringify(['POST', '/refunds', '', signUp])}`).slice(0, 32)
+const FAST = hash(
+  'sha256',
+  `once:["route","/refunds","ada"]\0k${JSON.stringify(['POST', '/refunds', '', signUp])}`,
+).slice(0, 32)
 
 test('a password gets the slow hash, and a retry is still compared', async () => {
   await using app = await startRoute(() => ({ status: 201 }))
@@ -19,14 +22,21 @@ test('a password gets the slow hash, and a retry is still compared', async () =>
   const { rows } = await app.db.query(`select encode(fingerprint, 'hex') as digest from hf.inbox`)
   assert.notEqual(rows[0].digest, FAST)
   assert.equal((await send(app, request)).isReplayed, true)
-  assert.equal((await send(app, { ...request, body: JSON.stringify({ ...signUp, password: 'other' }) })).status, 422)
+  assert.equal(
+    (await send(app, { ...request, body: JSON.stringify({ ...signUp, password: 'other' }) }))
+      .status,
+    422,
+  )
 })
 
 test('a key from version 0.3 is replayed, without its cookie', async () => {
   await using app = await startRoute(() => ({ status: 201 }))
   await send(app, request)
   const stored = JSON.stringify({ headers: { 'set-cookie': 'sid=s3ss10n' }, body: '' })
-  await app.db.query(`update hf.inbox set fingerprint = decode($1, 'hex'), response = $2`, [FAST, stored])
+  await app.db.query(`update hf.inbox set fingerprint = decode($1, 'hex'), response = $2`, [
+    FAST,
+    stored,
+  ])
 
   const { isReplayed, headers } = await send(app, request)
 

@@ -13,7 +13,8 @@ test('a response without a status is an error, and rolls back', async () => {
     return responses.shift() as never
   })
 
-  for (const key of ['object', 'nothing']) assert.match((await send(app, { key })).text, /HF_HANDLER_FAILED/)
+  for (const key of ['object', 'nothing'])
+    assert.match((await send(app, { key })).text, /HF_HANDLER_FAILED/)
 
   assert.equal((await app.db.query('table orders')).rowCount, 0)
 })

@@ -23,11 +23,12 @@ export class KeyCleanup {
   #scannedMs = -Infinity
 
   /** Scans in a transaction of its own, if that is due. */
-  async afterRequest(transact: (work: (tx: Executor) => Promise<void>) => Promise<void>): Promise<void> {
+  async afterRequest(
+    transact: (work: (tx: Executor) => Promise<void>) => Promise<void>,
+  ): Promise<void> {
     if (!this.#takeTurn()) return
-    await transact((tx) => scan(inFrameworkSchema(tx))).catch(
-      (error: unknown) =>
-        process.emitWarning(`Holdfast could not delete expired idempotency keys: ${String(error)}`),
+    await transact((tx) => scan(inFrameworkSchema(tx))).catch((error: unknown) =>
+      process.emitWarning(`Holdfast could not delete expired idempotency keys: ${String(error)}`),
     )
   }
 

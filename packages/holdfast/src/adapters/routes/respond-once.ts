@@ -233,7 +233,8 @@ async function readClaim(
     exchange.route === undefined ? pathname : prefix + exchange.route.replaceAll(/\/:\w+/g, '/:')
   const scope = `${ONCE_SCOPE}:${JSON.stringify([isWebhook ? 'webhook' : 'route', route, caller])}`
   const salt = `${scope}\0${id}`
-  if (isWebhook) return { scope, id, fingerprint: fingerprint([method, pathname], [method, pathname], salt) }
+  if (isWebhook)
+    return { scope, id, fingerprint: fingerprint([method, pathname], [method, pathname], salt) }
   searchParams.sort()
   const body = options.body ?? (await exchange.readBody())
   const input = [method, pathname, searchParams.toString(), body]
@@ -273,7 +274,10 @@ function readCaller(caller: unknown): string {
 
 /** Returns the response for an error of the protocol, and throws any other (R4). */
 function toProblem(error: unknown): SerializedResponse {
-  if (!isHoldfastError(error) || !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|OVERLOADED)/.test(error.code))
+  if (
+    !isHoldfastError(error) ||
+    !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|OVERLOADED)/.test(error.code)
+  )
     throw error
   const { status, headers, body } = problemReply(error, undefined, { isPublic: true })
   return { status, headers, body: Buffer.from(body).toString() }

@@ -71,7 +71,10 @@ function listHeaders(given: object): (readonly [string, string | readonly string
   return [...(given as Headers)]
 }
 
-function invalidResponse(problem: string, fix = 'Return the response, as in `return { status: 201, body: order }`. Holdfast sends it after the commit.'): HoldfastError {
+function invalidResponse(
+  problem: string,
+  fix = 'Return the response, as in `return { status: 201, body: order }`. Holdfast sends it after the commit.',
+): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', {
     detail: `the response of \`respondOnce\` ${problem}, so the transaction was rolled back`,
     fix,

@@ -92,7 +92,8 @@ export class ClientConnection implements Connection {
 
   async #rejectAtEnd(): Promise<never> {
     const error = (await this.#ended)?.error
-    const isMistake = error instanceof EndedByCallbackError || isHoldfastError(error, 'HF_CONFIG_INVALID')
+    const isMistake =
+      error instanceof EndedByCallbackError || isHoldfastError(error, 'HF_CONFIG_INVALID')
     throw isMistake ? error : connectionLostError(error)
   }
 
@@ -107,7 +108,8 @@ export class ClientConnection implements Connection {
       return NO_ROWS
     }
     if (status !== 'aborted') throw connectionLostError(failure?.error)
-    if (failure === undefined)
+    // Kysely and postgres.js 4 notice that the server has answered COMMIT with ROLLBACK, and the others do not.
+    if (failure === undefined || /rolled back/i.test(String(failure.error)))
       throw abortedError(
         'a statement that was not awaited has failed, so the server has rolled back',
       )

@@ -14,14 +14,24 @@
  */
 import { withTimeout } from '../../base/async/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { afterMicrotasks, devHooks, sleep, type Timers, type World } from '../../base/world/index.ts'
+import {
+  afterMicrotasks,
+  devHooks,
+  sleep,
+  type Timers,
+  type World,
+} from '../../base/world/index.ts'
 import type { ConnectionPool } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
-import { assertOutsideTransaction, captureTransaction, currentTransaction } from '../transaction-context.ts'
+import {
+  assertOutsideTransaction,
+  captureTransaction,
+  currentTransaction,
+} from '../transaction-context.ts'
 import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
 import { ABORTED_SQLSTATE, ClientConnection } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
@@ -101,7 +111,11 @@ const STATUS_DELAYS_MS = [5, 25, 125, 625]
  * Returns the status of a transaction whose COMMIT the client has finished. PostgreSQL reports the error of a COMMIT
  * before it marks the transaction as aborted, so the transaction can still be in progress for a moment.
  */
-async function readStatus(database: Database, timers: Timers, { id, identity }: Setup): Promise<unknown> {
+async function readStatus(
+  database: Database,
+  timers: Timers,
+  { id, identity }: Setup,
+): Promise<unknown> {
   for (let reads = 0; ; reads += 1) {
     const status = (await database.query(SELECT_STATUS, [id, identity])).rows[0]?.['status']
     const delayMs = STATUS_DELAYS_MS[reads]

@@ -600,7 +600,9 @@ export class WorkflowAttempt implements WorkAttempt {
       }
       if (outcomeOfScope(scope) !== undefined) throw new Rollback()
       const ended = this.#toEnded(action, outcome, this.#nowMs)
-      const next = await outside.runInAsyncScope(() => this.#prepare((journal) => recordOutcome(journal, ended)))
+      const next = await outside.runInAsyncScope(() =>
+        this.#prepare((journal) => recordOutcome(journal, ended)),
+      )
       if (next.isOverdue) throw new Rollback()
       return next
     }

@@ -43,7 +43,11 @@ export async function runRead<T>(
   const { isolation = 'read committed' } = db
   const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
   const run = async (tx: Transaction): Promise<T> =>
-    awaitQueries(work(tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only'))))
+    awaitQueries(
+      work(
+        tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')),
+      ),
+    )
   try {
     return await (route?.(run) ?? transact(serviceContext, options, run))
   } catch (cause) {

@@ -1,5 +1,5 @@
 /** Kysely. It queues the statements of a transaction, but its COMMIT and ROLLBACK bypass that queue. */
-import { type Callback, guardMethod, kindIf, type Library, notOpenError } from '../library.ts'
+import { assertMayConnect, type Callback, kindIf, type Library, notOpenError } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, replaceMethod } from '../members.ts'
 import type { StatementGate } from '../statement-gate.ts'
 import { PROBE, TransactionWatch } from '../transaction-watch.ts'
@@ -15,7 +15,7 @@ const CONNECTION = {
   executeQuery: method<(query: { readonly sql: string }) => Promise<Result>>(),
 }
 
-/** The methods that return another executor for the same transaction. */
+/** The methods that return another executor with the same connections. */
 const DERIVING = ['withPlugin', 'withPlugins', 'withPluginAtFront', 'withoutPlugins'] as const
 
 const EXECUTOR = {
@@ -42,6 +42,7 @@ interface Observed {
   gate: StatementGate | undefined
 }
 
+const guarded = new WeakSet<object>()
 const observed = new WeakMap<object, Observed>()
 
 const executorOf = (value: unknown): typeof EXECUTOR =>
@@ -70,11 +71,16 @@ export const kysely: Library = {
       })
   },
   sharedBy: (tx) => executorOf(tx).adapter,
-  guard: (client) => guardMethod(NAME, executorOf(client), 'provideConnection'),
+  guard(client) {
+    const executor = executorOf(client)
+    if (!guarded.has(executor)) checkEachUse(executor, () => assertMayConnect(NAME))
+    guarded.add(executor)
+  },
   transact: (client, work) => expectMembers(NAME, client, CLIENT).transaction().execute(work),
   async gate(tx, gate) {
     await provide(executorOf(tx), async (connection) => void (observe(connection).gate = gate))
-    refuseAfterEnd(executorOf(tx), gate)
+    // Older versions let a transaction that has ended use its former connection.
+    checkEachUse(executorOf(tx), () => gate.assertOpen())
     return { tx }
   },
 }
@@ -92,7 +98,11 @@ async function provide<T>(
   }
 }
 
-function execute(connection: unknown, sql: string, parameters: readonly unknown[]): Promise<Result> {
+function execute(
+  connection: unknown,
+  sql: string,
+  parameters: readonly unknown[],
+): Promise<Result> {
   const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
   const compiled = { sql, parameters, query, queryId: { queryId: 'holdfast' } }
   return expectMembers(NAME, connection, CONNECTION).executeQuery(compiled)
@@ -116,13 +126,13 @@ function observe(value: unknown): Observed {
   return state
 }
 
-/** Older versions let a transaction that has ended use its former connection. */
-function refuseAfterEnd(executor: typeof EXECUTOR, gate: StatementGate): typeof EXECUTOR {
+/** Makes an executor run `check` before each statement, and also those that are derived from it later. */
+function checkEachUse(executor: typeof EXECUTOR, check: () => void): typeof EXECUTOR {
   for (const name of ['provideConnection', 'executeQuery', 'stream'] as const)
-    intercept<typeof name, () => unknown>(executor, name, () => gate.assertOpen())
+    intercept<typeof name, () => unknown>(executor, name, check)
   for (const name of DERIVING)
     replaceMethod(executor, name, (derive, plugins) =>
-      refuseAfterEnd(expectMembers(NAME, derive(plugins), EXECUTOR), gate),
+      checkEachUse(expectMembers(NAME, derive(plugins), EXECUTOR), check),
     )
   return executor
 }

@@ -254,7 +254,9 @@ function takeTurn<T>(turns: Observed['turns'], id: unknown, work: () => Promise<
 function withNestedBatches(tx: object): object {
   const transact = (work: unknown, ...options: unknown[]): unknown => {
     const callback = (nested: object): unknown =>
-      Array.isArray(work) ? runInOrder(work) : Reflect.apply(Object(work), undefined, [withNestedBatches(nested)])
+      Array.isArray(work)
+        ? runInOrder(work)
+        : Reflect.apply(Object(work), undefined, [withNestedBatches(nested)])
     return invoke(tx, '$transaction', callback, ...options)
   }
   return new Proxy(tx, {
