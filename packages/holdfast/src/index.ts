@@ -119,6 +119,7 @@ export {
   type JobStatus,
   type JobWriter,
   type ChangeReport,
+  type Risk,
   type JobClient,
   type JobFilter,
   type ScheduleSnapshot,

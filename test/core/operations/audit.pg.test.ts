@@ -24,7 +24,7 @@ test('every changing operation has a case', () => {
       'jobs.retryGroup',
       'jobs.dismiss',
       'jobs.dismissGroup',
-      'workflows.restartGroup',
+      'workflows.retryGroup',
     ]),
     new Set(CHANGING),
   )

@@ -13,7 +13,7 @@ import { Loaded, Notice } from '../components/loaded.tsx'
 import { Card, Page } from '../components/page.tsx'
 import { RelativeTime } from '../components/values.tsx'
 import { oneOf, pageUrl, useAddress } from '../router.ts'
-import { RepairDialog, sizeOf, verbOf } from './errors/repair-dialog.tsx'
+import { RepairDialog, sizeOf } from './errors/repair-dialog.tsx'
 import type { GroupAction } from './errors/use-repair.ts'
 import { formatBounded, parseName, QueueLabel } from './overview/queue-name.tsx'
 import { workUrl } from './work/links.tsx'
@@ -157,7 +157,7 @@ function Group({ group, onAction }: GroupProps) {
           Latest {noun}
         </a>
         <button {...button} onClick={() => onAction('repair')}>
-          {verbOf(group)} all…
+          Retry all…
         </button>
         {group.failed > 0 && (
           <button {...button} onClick={() => onAction('dismiss')}>

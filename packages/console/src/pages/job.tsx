@@ -10,6 +10,7 @@ import { ConfirmButton, ConfirmDialog, DialogButton } from '../components/action
 import { Loaded } from '../components/loaded.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
 import { Progress } from '../components/progress.tsx'
+import { ConfirmRisks } from '../components/risks.tsx'
 import { ServiceName, TraceLink } from '../components/values.tsx'
 import { countOf, formatDuration } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
@@ -118,21 +119,54 @@ function RetryDialog(props: { job: JobDetails; onClose: () => void }) {
   const [job] = useState(props.job)
   const { service, name, id, revision } = job
   const target = { service, name, id, tenant: job.tenant || undefined, revision }
-  const unknownOutcome = job.errorCode === 'HF_OUTCOME_UNKNOWN' && (
-    <label class="choice">
-      <input type="checkbox" required />I have checked that its interrupted attempt had no effect
-    </label>
-  )
+  const allow = job.risks.map(({ risk }) => risk)
   return (
     <ConfirmDialog
       title={isNew(job) ? 'Run the job now' : 'Retry the job'}
       onClose={props.onClose}
-      fields={unknownOutcome}
-      send={(reason) => request('POST /api/jobs/retry', { ...target, reason })}
+      fields={<ConfirmRisks noun="job" risks={job.risks} />}
+      send={(reason) => request('POST /api/jobs/retry', { ...target, allow, reason })}
     >
       The job becomes due now, with all of its attempts, its checkpoint and the same idempotency
       key. Limits and pauses still apply.
       {job.isBreakerOpen && ' The open circuit breaker lets one job through.'}
+    </ConfirmDialog>
+  )
+}
+
+function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
+  const [{ service, name, id, tenant, revision }] = useState(props.job)
+  const [assume, setAssume] = useState<'succeeded' | 'failed'>()
+  const [result, setResult] = useState('')
+  const target = { service, name, id, tenant: tenant || undefined, revision, assume }
+  const fields = (
+    <>
+      {(['succeeded', 'failed'] as const).map((each) => (
+        <label key={each} class="choice">
+          <input type="radio" name="outcome" required onChange={() => setAssume(each)} />
+          It has {each}
+        </label>
+      ))}
+      {assume === 'succeeded' && (
+        <label class="field">
+          Its result as JSON, if it declares one
+          <textarea class="mono" rows={3} value={result} onInput={(event) => setResult(event.currentTarget.value)} />
+        </label>
+      )}
+    </>
+  )
+  const given = (assume === 'succeeded' && result.trim()) || undefined
+  return (
+    <ConfirmDialog
+      title="Record the outcome"
+      isReasonRequired
+      isBlocked={assume === undefined}
+      onClose={props.onClose}
+      fields={fields}
+      send={(reason) => request('POST /api/jobs/retry', { ...target, result: given, reason })}
+    >
+      The job does not run again, so find out first what has happened. After a success, the writes of
+      its <code>complete</code> are left to you. After a failure, its <code>onFailed</code> runs.
     </ConfirmDialog>
   )
 }
@@ -145,6 +179,11 @@ function Actions({ job }: { job: JobDetails }) {
       {job.canRetry && (
         <DialogButton key="retry" label={isNew(job) ? 'Run now' : 'Retry'} class="primary">
           {(onClose) => <RetryDialog job={job} onClose={onClose} />}
+        </DialogButton>
+      )}
+      {job.status === 'parked' && job.errorCode === 'HF_OUTCOME_UNKNOWN' && (
+        <DialogButton key="outcome" label="Record an outcome">
+          {(onClose) => <OutcomeDialog job={job} onClose={onClose} />}
         </DialogButton>
       )}
       <DismissButton work={job} />

@@ -30,3 +30,15 @@ export function parseCount(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= COUNT_MAX) return Number(text)
   throw new InvalidArgumentError(`Pass an integer from 1 to ${COUNT_MAX}.`)
 }
+
+/** Collects the values of an option that can be given several times. */
+export function collect(value: string, earlier: readonly string[] | undefined): string[] {
+  return [...(earlier ?? []), value]
+}
+
+/** The option that accepts a risk of a repair. */
+export const ALLOW_OPTION = [
+  '--allow <risk>',
+  'accept a risk that a refusal has named: duplicate, compensated, handled or canceled',
+  collect,
+] as const

@@ -464,10 +464,13 @@ export {
   workerSystem,
 } from './worker.ts'
 export { StepFailed } from './workflows/step-failed.ts'
+export { RISKS } from './jobs/work-filter.ts'
 export type {
   ChangeReport,
   ListOptions,
   OverrideOptions,
+  RepairOptions,
+  Risk,
   TenantOption,
   WaitOptions,
   WorkCount,

@@ -50,22 +50,26 @@ export function declareRelease(
     .refine(() => release < 2)
     .optional()
   const limits = { retry: RETRY, concurrency: { perInstance: 100 } }
-  const feeJob = job(payments, database, {
-    name: 'fee',
-    input: z.string(),
-    result: Receipt,
-    ...limits,
-    run: async (context) =>
-      toResult(
-        await bank.request({
-          action: 'post',
-          path: context.input,
-          key: context.idempotencyKey,
-          seen: {},
-        }),
-        context,
-      ),
-  })
+  const declareJob = (name: string, maxAttempts: number, refunds: boolean) =>
+    job(payments, database, {
+      name,
+      input: z.string(),
+      result: Receipt,
+      ...limits,
+      retry: maxAttempts === 1 ? { maxAttempts } : RETRY,
+      async run(context) {
+        const { input: path, idempotencyKey: key } = context
+        return toResult(path, await bank.request({ action: 'post', path, key, isSingleAttempt: maxAttempts === 1, seen: {} }), context)
+      },
+      ...(refunds && {
+        onFailed: ({ tx, input: path }) => requestIn(tx, bank, { action: 'refund', path: String(path), seen: {} }),
+      }),
+    })
+  const jobs = {
+    job: declareJob('fee', RETRY.maxAttempts, false),
+    'refunding job': declareJob('refundingFee', RETRY.maxAttempts, true),
+    'single job': declareJob('singleFee', 1, true),
+  }
   const declare = (name: Run['workflow']) =>
     workflow(payments, database, {
       name: release === 3 ? `${name}Payment` : name,
@@ -90,7 +94,7 @@ export function declareRelease(
           requestIn(tx, bank, { action: 'notify', path: `${principal?.tenant}/${id}`, seen: {} }),
       }),
       run: (w, input): Promise<Seen> =>
-        new Interpreter(w, input, { release, bank, feeJob, workflowOf }).execute(),
+        new Interpreter(w, input, { release, bank, jobs, workflowOf }).execute(),
     })
   const workflows = {
     plain: declare('plain'),
@@ -101,11 +105,12 @@ export function declareRelease(
   const declared = service(payments, database, {
     uses: [toBank],
     handlers: {},
-    jobs: [feeJob],
+    jobs: Object.values(jobs),
     workflows: Object.values(workflows),
   })
   return {
     workflowOf,
+    jobs,
     service: declared,
     system: system('programs', { services: [declared, bankService] }),
   }

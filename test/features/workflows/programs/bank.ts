@@ -3,7 +3,7 @@
  * forgets the key of a payout after `SECONDS.keyRetention`. It refuses nothing that is wrong: the checks find that.
  */
 import type { Ledger, Request, RequestLine } from './ledger.ts'
-import { type Behavior, SECONDS } from './program.ts'
+import { type Behavior, isSingle, SECONDS } from './program.ts'
 
 /** The worker waits for `delaySeconds` before it looks at the rest. A transaction commits the number `line`. */
 export interface Response {
@@ -27,7 +27,7 @@ function chooseBehavior(
   { action, path }: Request,
   nowMs: number,
 ): Behavior | undefined {
-  if (action === 'notify') return undefined
+  if (action === 'notify' || action === 'refund') return undefined
   const script = ledger.effectAt(path)[action === 'post' ? 'script' : 'undoScript']
   const count = ledger.attempts(action, path).length
   const lasting = script
@@ -44,7 +44,9 @@ function findStored(
   nowMs: number,
 ): RequestLine | undefined {
   if (key === undefined) return undefined
-  const { role, via } = ledger.effectAt(path)
+  const effect = ledger.effectAt(path)
+  if (action === 'post' && isSingle(effect)) return undefined
+  const { role, via } = effect
   const keepsKey = role !== 'payout' && !via.endsWith('call')
   const clearedAt = (keepsKey && ledger.notes('cleared').at(-1)?.number) || 0
   const isStored = ({ outcome, number }: RequestLine) =>

@@ -108,10 +108,8 @@ export async function runBatch(
       await platform.tick(faults.losesConnections && second < SECONDS.faults)
       await Promise.all(acting.splice(0))
       if (second <= SECONDS.faults || second % OPERATOR_SECONDS !== 0) continue
-      const unfinished = await operator.list('unfinished')
-      if (unfinished.length === 0) break
       await readCommitted()
-      for (const run of unfinished) if (run.stuckReason !== null) await operator.settle(run)
+      if ((await operator.settleAll()) === 0) break
     }
     await operator.readEndings()
     await readCommitted()

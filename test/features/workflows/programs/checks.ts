@@ -5,6 +5,7 @@ import { EFFECT_RULES } from './effect-rules.ts'
 import { ENDING_RULES } from './ending-rules.ts'
 import type { Ledger, Timing } from './ledger.ts'
 import { REPAIR_RULES } from './repair-rules.ts'
+import { RISK_RULES } from './risk-rules.ts'
 import { VALUE_RULES } from './value-rules.ts'
 
 /** A broken rule. */
@@ -16,15 +17,11 @@ export interface Violation {
 
 /** Returns the first violation of each rule in each ledger. */
 export function findViolations(ledgers: readonly Ledger[], timing: Timing): Violation[] {
-  const rules = Object.entries({
-    ...EFFECT_RULES,
-    ...VALUE_RULES,
-    ...ENDING_RULES,
-    ...REPAIR_RULES,
-  })
+  const forAll = { ...EFFECT_RULES, ...RISK_RULES }
+  const forRuns = { ...forAll, ...VALUE_RULES, ...ENDING_RULES, ...REPAIR_RULES }
   const context = { ...timing, keys: new Map<string, string>() }
   return ledgers.flatMap((ledger) =>
-    rules.flatMap(([rule, check]) => {
+    Object.entries(ledger.program.isJob ? forAll : forRuns).flatMap(([rule, check]) => {
       const [detail] = check(ledger, context)
       return detail === undefined ? [] : { rule, detail, ledger }
     }),

@@ -3,6 +3,7 @@
  */
 import type { Ledger } from './ledger.ts'
 import { runOf } from './program.ts'
+import { isJobAt } from './risk-rules.ts'
 
 /** Returns the situations in a ledger. */
 export function* listCoverage(ledger: Ledger): Generator<string> {
@@ -25,7 +26,12 @@ export function* listCoverage(ledger: Ledger): Generator<string> {
   for (const { value } of ledger.notes('reached')) if (value !== '') yield `change ${value}`
   for (const { value } of ledger.notes('canceled')) yield `cancel ${value}`
   for (const { value } of ledger.notes('sent')) yield `send ${value.split(' ')[1]}`
-  for (const { value } of ledger.notes('repaired')) yield `operator: ${value}`
+  const subject = (path: string): string => (isJobAt(ledger, path) ? 'job' : 'run')
+  for (const { path, value } of ledger.notes('repaired')) {
+    yield* value.split(', ').map((part) => `${subject(path)}: ${part}`)
+    if (value.startsWith('retry')) yield `${subject(path)} by ${ledger.program.way}`
+  }
+  if (ledger.requests('refund').length > 0) yield 'onFailed'
   for (const { value } of ledger.notes('refused')) yield `refused: ${value.split(':')[0]}`
   for (const { value } of ledger.notes('previewed')) yield `preview: ${value}`
   for (const [path, { status, failure, leftOver }] of ledger.endings) {

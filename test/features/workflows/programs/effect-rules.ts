@@ -5,7 +5,7 @@ import { RETRY } from './application.ts'
 import { KEY_LIFETIME_MS } from './bank.ts'
 import { PAYOUT_ATTEMPTS } from './effects.ts'
 import type { Ledger, RequestLine, Rules } from './ledger.ts'
-import { parentOf } from './program.ts'
+import { isJobKind, isSingle, parentOf } from './program.ts'
 
 /** The undos since the last revival of steps whose success the function had. Only a run that goes back makes them. */
 function listRollbacks(ledger: Ledger): RequestLine[] {
@@ -58,7 +58,7 @@ export const EFFECT_RULES: Rules = {
       const isFree =
         wasUndone ||
         last.outcome === 'declined' ||
-        ledger.repairs(/assume failed|repeat/).some((each) => each.path === path)
+        ledger.repairs(/^(assume failed|repeat)/).some((each) => each.path === path)
       if (last.key === key ? wasUndone : !isFree) yield `line ${number} has the wrong key`
     }
   },
@@ -69,9 +69,7 @@ export const EFFECT_RULES: Rules = {
       const first = listEarlier(ledger, request).find(
         (each) => each.key === key && each.outcome !== 'busy',
       )
-      const isNamed = ledger
-        .repairs(/assume failed|repeat/, 0, number)
-        .some((each) => each.path === path)
+      const isNamed = ledger.repairs(/assume failed|duplicate/, 0, number).length > 0
       if (
         key &&
         first &&
@@ -87,24 +85,24 @@ export const EFFECT_RULES: Rules = {
     const { evidence } = ledger
     for (const request of listAll(ledger)) {
       const { path, number, action } = request
-      const { via, role } = ledger.effectAt(path)
-      const earlier = listEarlier(ledger, request).filter(
-        (each) =>
+      const effect = ledger.effectAt(path)
+      const { via, role } = effect
+      const earlier = listEarlier(ledger, request).filter((each) => {
+        const isUnknown = isSingle(effect) && !(each.isAnswered && each.outcome === 'declined')
+        const renewal = isUnknown ? /assume failed|duplicate/ : /./
+        return (
           each.outcome !== 'busy' &&
           each.key === request.key &&
-          ledger.repairs(
-            via === 'single attempt' && role === 'payout' ? /confirmed|repeat/ : /^re/,
-            each.number,
-            number,
-          ).length === 0,
-      )
+          ledger.repairs(renewal, each.number, number).length === 0
+        )
+      })
       const limit = role === 'payout' ? PAYOUT_ATTEMPTS : RETRY.maxAttempts
       const isLimited = isReliable && via === 'step' && action === 'post'
-      if (earlier.length >= (via === 'single attempt' ? 1 : isLimited ? limit : Infinity))
+      if (earlier.length >= (isSingle(effect) ? 1 : isLimited ? limit : Infinity))
         yield `line ${number} is attempt ${earlier.length + 1}`
       const hasSucceeded =
         isReliable &&
-        via !== 'job' &&
+        !isJobKind(via) &&
         earlier.some((each) => each.isAnswered && each.outcome === 'applied' && action === 'undo')
       const isSaved =
         action === 'post' &&

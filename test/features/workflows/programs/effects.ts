@@ -15,7 +15,7 @@ import type { WireHandler } from '../../../../packages/holdfast/src/base/world/i
 import type { EndingContext, JobReference } from '../../../../packages/holdfast/src/model/index.ts'
 import type { BankClient, Response } from './bank.ts'
 import type { Request } from './ledger.ts'
-import { type Effect, SECONDS } from './program.ts'
+import { type Effect, isJobKind, type JobKind, SECONDS, wordOf } from './program.ts'
 
 /** The contract of the service that runs the programs. */
 export const payments = contract(
@@ -83,12 +83,13 @@ export function serveBank(bank: BankClient): WireHandler {
 
 /** Ends an attempt as a careful programmer would. */
 export function toResult(
+  path: string,
   { status, receipt = 0 }: Response,
   { fail, retryAfter }: EndingContext,
   isLarge = false,
 ) {
   if (status === 'error')
-    throw Object.assign(new Error('The bank is unavailable.'), { code: 'unavailable' })
+    throw Object.assign(new Error(`The bank is unavailable for ${wordOf(path)}.`), { code: 'unavailable' })
   if (status === 'busy') return retryAfter('2s')
   return status === 'ok' ? { receipt, padding: 'x'.repeat(isLarge ? 6_000 : 0) } : fail('declined')
 }
@@ -112,7 +113,7 @@ export interface EffectSite {
   >
   readonly name: string
   readonly bank: BankClient
-  readonly feeJob: JobReference<string>
+  readonly jobs: Readonly<Record<JobKind, JobReference<string>>>
   readonly describe: () => Pick<Request, 'path' | 'seen' | 'hasLost'>
 }
 
@@ -124,7 +125,7 @@ const storage = new AsyncLocalStorage<string>()
 /** Returns the engine's own promise for an effect. */
 export function startEffect(effect: Effect, site: EffectSite): Promise<unknown> {
   const { path } = site.describe()
-  if (effect.via === 'job') return site.w.child(site.name, site.feeJob, path)
+  if (isJobKind(effect.via)) return site.w.child(site.name, site.jobs[effect.via], path)
   if (effect.via.endsWith('call')) return startCall(effect, site)
   return storage.run(path, () => startFunction(effect, site))
 }
@@ -178,7 +179,7 @@ function startFunction(
     const response = await (via === 'transaction' && context.tx
       ? requestIn(context.tx, bank, request)
       : bank.request(request))
-    return response.status === 'abort' ? w.abort('rejected') : toResult(response, context, isLarge)
+    return response.status === 'abort' ? w.abort('rejected') : toResult(request.path, response, context, isLarge)
   }
   const options = {
     debit: { compensate: send('undo') },

@@ -171,8 +171,7 @@ export const ENDING_RULES: Rules = {
     if (ledger.notes('started').filter(({ value }) => value === 'new').length !== 1)
       yield 'the run has not started once'
     for (const { path, value, number } of ledger.notes('canceled')) {
-      // An operator who names a run overrules its cancellation.
-      if (ledger.repairs(/confirmed.*revived/, number).length > 0) continue
+      if (ledger.repairs(/canceled.*revived/, number).length > 0) continue
       const { status } = ledger.endings.get(path) ?? {}
       const paid = ledger.payouts(path)
       if (

@@ -10,10 +10,12 @@ import {
   type Children,
   type Effect,
   indexTree,
+  isJobKind,
   type Program,
   type Run,
   SECONDS,
   type Statement,
+  WAYS,
 } from './program.ts'
 
 const STATEMENTS = { min: 5, max: 20 }
@@ -52,13 +54,15 @@ const effectWith = (
         call: 2,
         'vendor call': 2,
         job: 1,
+        'refunding job': 1,
+        'single job': 1,
       }),
       role,
       script: behaviors,
       undoScript: script(weighted(TRANSIENT), 8),
       isLarge: oneIn(8),
     })
-    .map((each) => (each.via === 'job' ? Object.assign(each, { role: 'fee' }) : each))
+    .map((each) => (isJobKind(each.via) ? Object.assign(each, { role: 'fee' }) : each))
 
 const anyRole = weighted({ debit: 6, payout: 2, fee: 1 })
 const effect = effectWith(anyRole)
@@ -223,20 +227,50 @@ const fees = fc
   )
   .map((each) => each.flat())
 
-const program: Arbitrary<Program> = fc.record({
-  run: runOf(mix<Block>([6, body], [2, endingInFailure(body)], [1, fees])).filter((run) => {
-    const { size } = indexTree('', run).statements
-    return size >= STATEMENTS.min && size <= STATEMENTS.max
-  }),
+/** The fee keeps the receipt of a debit, which a repair then takes again. */
+const usedDebit = fc.tuple(
+  effectWith(fc.constant('debit'), fc.constant([])),
+  effectWith(fc.constant('fee'), fc.constant([])),
+  failing,
+)
+
+const operator = {
+  way: fc.constantFrom(...WAYS),
+  whenStuck: weighted({ retry: 4, assume: 4, abandon: 1 }),
+  whenEnded: weighted({ nothing: 1, restart: 2, correct: 2 }),
+}
+
+const workflowProgram: Arbitrary<Program> = fc.record({
+  ...operator,
+  isJob: fc.constant(false),
+  run: mix(
+    [
+      12,
+      runOf(mix<Block>([6, body], [2, endingInFailure(body)], [1, fees])).filter((run) => {
+        const { size } = indexTree('', run).statements
+        return size >= STATEMENTS.min && size <= STATEMENTS.max
+      }),
+    ],
+    [1, runOf(usedDebit)],
+  ),
   actions: fc
     .tuple(
       list(actionOf(weighted({ approval: 2, hold: 1 }), 'wait'), 1, 4),
       list(actionOf(weighted({ cancel: 6, start: 1 }), 'payout'), 0, 1),
     )
     .map((each) => each.flat()),
-  whenStuck: weighted({ retry: 4, assume: 4, abandon: 1 }),
-  whenEnded: weighted({ nothing: 1, restart: 2, correct: 2 }),
 })
+
+const jobProgram: Arbitrary<Program> = fc.record({
+  ...operator,
+  isJob: fc.constant(true),
+  run: fc
+    .tuple(mix([1, effect], [3, failing]), weighted({ job: 1, 'refunding job': 2, 'single job': 2 }))
+    .map(([each, via]) => ({ workflow: 'plain', cycles: [[{ ...each, via, role: 'fee' }]] })),
+  actions: list(actionOf(fc.constant('cancel'), 'payout'), 0, 1),
+})
+
+const program = mix([4, workflowProgram], [1, jobProgram])
 
 const faultOf = (kind: 'crash' | 'pause' | 'deploy') =>
   fc.record({

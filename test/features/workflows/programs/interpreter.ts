@@ -35,7 +35,7 @@ type Steps = WorkflowSteps<
 >
 
 /** What one release of the application consists of. */
-export interface Application extends Pick<EffectSite, 'bank' | 'feeJob'> {
+export interface Application extends Pick<EffectSite, 'bank' | 'jobs'> {
   readonly release: number
   readonly workflowOf: (run: Run) => WorkflowReference<Input, Seen>
 }

@@ -21,7 +21,8 @@ export type Seen = Readonly<Record<string, string>>
 /** A request to the bank. A transaction has no `key`. */
 export interface Request {
   readonly path: string
-  readonly action: 'post' | 'undo' | 'notify'
+  /** `notify` is `onCompensated`, and `refund` is `onFailed`. */
+  readonly action: 'post' | 'undo' | 'notify' | 'refund'
   readonly key?: string | undefined
   /** What a compensation knows of its step. */
   readonly stepKey?: string | undefined
@@ -51,6 +52,7 @@ type Fact =
        * - `canceled`, `sent`, `started`: the answer to a client.
        * - `stuck`, `ended`, `previewed`: what the operator was shown.
        * - `repaired`, `refused`: what the operator has tried.
+       * - `disagreed`: two ways to ask for a repair have decided differently.
        * - `cleared`: the operator has asked the bank to forget the declines of steps that keep their keys.
        */
       readonly kind:
@@ -65,6 +67,7 @@ type Fact =
         | 'previewed'
         | 'repaired'
         | 'refused'
+        | 'disagreed'
         | 'cleared'
       readonly path: string
       readonly value: string

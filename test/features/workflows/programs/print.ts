@@ -4,7 +4,7 @@
 import type { Violation } from './checks.ts'
 import { directStepOf } from './interpreter.ts'
 import type { Line } from './ledger.ts'
-import { type Block, keepsChildren, nameStatements, type Run, type Statement } from './program.ts'
+import { type Block, isSingle, keepsChildren, nameStatements, type Run, type Statement } from './program.ts'
 
 const indent = (lines: readonly string[]): string =>
   lines.length === 0 ? '' : `\n${lines.join('\n').replaceAll(/^/gm, '  ')}\n`
@@ -39,12 +39,15 @@ function printCycle(cycle: Block): string[] {
           'single attempt': 'step',
           'vendor call': 'call',
           job: 'child',
+          'refunding job': 'child',
+          'single job': 'child',
         }[via]
         const options = printOptions(
           role === 'payout' && 'pivot: true',
           role === 'debit' &&
             `compensate: ${via === 'vendor call' ? 'refund' : 'undo'}(${undoScript.join(', ')})`,
-          via === 'single attempt' && 'retry: { maxAttempts: 1 }',
+          isSingle(each) && 'retry: { maxAttempts: 1 }',
+          via.endsWith(' job') && 'onFailed: refund',
         )
         return `await w.${method}('${name}', ${isLarge ? 'largeResult' : 'bank'}(${script.join(', ')})${options})`
       }
@@ -108,7 +111,9 @@ export function printViolation({ rule, detail, ledger }: Violation): string {
     ([path, { status, failure }]) => `${path} is ${status}. ${failure?.message ?? ''}`,
   )
   const lines = indent([...ledger.lines.map(printLine), ...endings])
-  return `Broken rule: ${rule}\n${detail}\n\n${printRun(ledger.program.run)}\n\nLedger:${lines}`.replaceAll(
+  const { run, isJob, way } = ledger.program
+  const circumstances = `${isJob ? 'The job is enqueued by itself. ' : ''}Repairs use the ${way}.`
+  return `Broken rule: ${rule}\n${detail}\n\n${printRun(run)}\n${circumstances}\n\nLedger:${lines}`.replaceAll(
     ledger.root,
     'run',
   )

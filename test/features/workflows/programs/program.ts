@@ -21,10 +21,16 @@ export type Behavior =
   | 'decline'
   | 'abort'
 
-/** A step that moves money. A `call` has a declared compensation, and a `vendor call` has a separate refund. */
+/** A `refunding job` has `onFailed`. A `single job` has that too, and only one attempt. */
+export type JobKind = 'job' | 'refunding job' | 'single job'
+
+/**
+ * A step that moves money. A `call` has a declared compensation, and a `vendor call` has a separate refund. The bank
+ * ignores the idempotency key of work with a single attempt.
+ */
 export interface Effect {
   readonly kind: 'effect'
-  readonly via: 'step' | 'single attempt' | 'transaction' | 'call' | 'vendor call' | 'job'
+  readonly via: 'step' | 'single attempt' | 'transaction' | 'call' | 'vendor call' | JobKind
   /** A debit has a compensation, a payout is a pivot, and a fee is neither. */
   readonly role: 'debit' | 'payout' | 'fee'
   /** The behaviors for the first requests. Later ones succeed. */
@@ -99,9 +105,22 @@ export interface Action {
   readonly clock: 'second' | 'line' | 'wait' | 'payout'
 }
 
+/** The ways to ask for a repair. */
+export const WAYS = [
+  'command by ID',
+  'command by filter',
+  'code by ID',
+  'code by filter',
+  'console',
+  'console group',
+] as const
+
 /** A tree of runs, and what happens to it. */
 export interface Program {
   readonly run: Run
+  /** True if the run is one job, which the application enqueues without any workflow. */
+  readonly isJob: boolean
+  readonly way: (typeof WAYS)[number]
   readonly actions: readonly Action[]
   /** What the operator prefers for a step that needs a decision. */
   readonly whenStuck: 'retry' | 'assume' | 'abandon'
@@ -111,6 +130,19 @@ export interface Program {
 
 /** The timing that the workflows, the bank and the checks agree on. */
 export const SECONDS = { slow: 2, stepTimeout: 4, runTimeout: 8, keyRetention: 12, faults: 30 }
+
+/** True for an effect that a job has. */
+export const isJobKind = (via: Effect['via']): via is JobKind => via.endsWith('job')
+
+/** True for an effect with `maxAttempts: 1`. */
+export const isSingle = ({ via }: Effect): boolean => via.startsWith('single')
+
+/** Returns a word that only the errors of one program have, so that the console groups them. It masks digits. */
+export const wordOf = (path: string): string =>
+  path
+    .split('/', 2)
+    .join('')
+    .replaceAll(/\d/g, (digit) => 'ghijklmnop'.charAt(Number(digit)))
 
 /** Returns the blocks directly inside a statement, without those of children. */
 export function blocksOf(statement: Statement): readonly Block[] {
@@ -139,7 +171,7 @@ export function keepsChildren({ isKept, runs }: Children): boolean {
     isKept ||
     earlier.some(
       (each) =>
-        'runs' in each || (each.kind === 'effect' && (each.role === 'debit' || each.via === 'job')),
+        'runs' in each || (each.kind === 'effect' && (each.role === 'debit' || isJobKind(each.via))),
     )
   )
 }

@@ -1,40 +1,38 @@
 /**
- * The rules about `retry` and `restart`. All other rules apply to repaired runs too.
+ * The rules about the repairs of runs. All other rules apply to repaired runs too.
  */
-import type { Rules } from './ledger.ts'
-import { parentOf, runOf } from './program.ts'
+import type { Line, Rules } from './ledger.ts'
+import { isSingle, parentOf, runOf } from './program.ts'
 
 /** The rules. */
 export const REPAIR_RULES: Rules = {
-  *'a repair accepts exactly the runs that it may continue'(ledger) {
+  *'a repair asks for no more than it needs'(ledger) {
     for (const { path, value: ending, number } of ledger.notes('ended')) {
       const [repair] = ledger.repairs(/revived/, number)
-      const isBefore = (line: { readonly number: number }): boolean => line.number < number
       if (path !== ledger.root) {
         if (repair?.path === path) yield `${path} was repaired without its parent`
         continue
       }
-      const how = repair?.value ?? 'refused'
-      const wasCanceled = ledger.notes('canceled', path).some(({ value }) => value !== 'not-found')
-      const needsConfirmation =
-        wasCanceled ||
-        ending.endsWith('aborted') ||
-        ledger.requests('notify').some((each) => each.path === path && isBefore(each))
-      const isUndone = ledger
-        .requests('undo', `${path}/${ledger.cycleOf(path, number)}`)
-        .some((each) => runOf(each.path) === path && isBefore(each))
-      const isSimple =
-        ledger.runs.size === 1 &&
-        ledger.requests('post').every((each) => ledger.effectAt(each.path).role !== 'fee')
-      const isWrong =
-        (repair === undefined && ledger.repairs(/abandon/).length === 0) ||
-        (how.includes('in bulk') && needsConfirmation) ||
-        (how.startsWith('retry') && isUndone) ||
-        (isSimple &&
-          !needsConfirmation &&
-          !how.startsWith(ending.startsWith('failed') ? 'retry in bulk' : 're')) ||
-        (isSimple && !needsConfirmation && !how.includes('in bulk'))
-      if (isWrong) yield `the run was ${ending}, and its repair was: ${how}`
+      if (repair === undefined) {
+        if (ledger.repairs(/abandon/).length === 0) yield `the run was ${ending}, and stays so`
+        continue
+      }
+      const isEarlier = (line: Line): boolean => line.number < number
+      const posts = ledger.requests('post').filter(isEarlier)
+      const causes = {
+        canceled: ledger.notes('canceled').length > 0 || ledger.runs.size > 1 || ending.endsWith('aborted'),
+        compensated: ledger.requests('undo').some(isEarlier),
+        duplicate: posts.some((each) => isSingle(ledger.effectAt(each.path))) || ledger.notes('stuck').length > 0,
+        handled:
+          ledger.requests('notify').some(isEarlier) ||
+          ledger.requests('refund').some(isEarlier) ||
+          ledger.notes('sent').length > 0 ||
+          ledger.runs.size > 1 ||
+          // An attempt that has not reached the bank may still have had an effect, for all that the engine knows.
+          [...ledger.statements.values()].some((each) => each.kind === 'effect' && each.role === 'fee'),
+      }
+      for (const [risk, hasCause] of Object.entries(causes))
+        if (repair.value.includes(risk) && !hasCause) yield `nothing explains the risk '${risk}'`
     }
   },
 
@@ -67,7 +65,7 @@ export const REPAIR_RULES: Rules = {
       for (const [failed, value] of Object.entries(seen)) {
         const again = ledger
           .standing(failed)
-          .find((each) => ledger.repairs(/^restart|in bulk/, number, each.number).length > 0)
+          .find((each) => ledger.repairs(/^retry|^correct/, number, each.number).length > 0)
         if (value.startsWith('caught') && again !== undefined)
           yield `${again.path} and ${path} both stand`
       }

@@ -12,6 +12,7 @@ const CANDIDATES_MAX = 48
 const NONEMPTY = new Set(['cycles', 'runs', 'branches'])
 const SIMPLEST: Readonly<Record<string, unknown>> = {
   via: 'step',
+  way: 'command by ID',
   whenStuck: 'retry',
   whenEnded: 'nothing',
 }
@@ -56,7 +57,7 @@ export async function shrink(
     losesConnections: false,
     workers: [],
   })
-  for (let round = 0; round < ROUNDS_MAX; round += 1) {
+  for (let round = 0; round < ROUNDS_MAX && !first.ledger.program.isJob; round += 1) {
     // Each simplification keeps the type.
     const candidates = ([...simplify(violation.ledger.program)] as Program[]).toSorted(bySize)
     if (!(await attempt(candidates.slice(0, CANDIDATES_MAX)))) break

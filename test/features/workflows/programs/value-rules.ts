@@ -123,7 +123,7 @@ export const VALUE_RULES: Rules = {
           yield `${path} has the code ${code}`
         if (
           !isDeclined &&
-          attempts.length < (step.via === 'single attempt' ? 1 : RETRY.maxAttempts)
+          attempts.length < RETRY.maxAttempts
         )
           yield `${path} has given up early`
       } else if (step && 'runs' in step && ledger.repairs(/./, number).length === 0) {

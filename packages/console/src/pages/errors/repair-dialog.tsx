@@ -6,6 +6,7 @@ import type { ErrorGroup } from '../../api/types.ts'
 import { Badge } from '../../components/badge.tsx'
 import { Dialog } from '../../components/dialog.tsx'
 import { Notice } from '../../components/loaded.tsx'
+import { AllowRisks } from '../../components/risks.tsx'
 import { toast } from '../../components/toast.tsx'
 import { TextWithCode } from '../../components/values.tsx'
 import { countOf, formatCount } from '../../format.ts'
@@ -15,10 +16,6 @@ import { type GroupAction, type Outcome, type RepairProgress, useRepair } from '
 
 /** The number of jobs or runs in a group. */
 export const sizeOf = ({ failed, parked, retrying }: ErrorGroup) => failed + parked + retrying
-
-/** Only a run that has ended is restarted. */
-export const verbOf = ({ hasRuns, failed }: ErrorGroup) =>
-  hasRuns && failed > 0 ? 'Restart' : 'Retry'
 
 const total = (outcomes: readonly Outcome[]) => outcomes.reduce((sum, { count }) => sum + count, 0)
 const countRepaired = (outcomes: readonly Outcome[]) =>
@@ -65,16 +62,16 @@ export function RepairDialog({ group, action, onClose }: RepairProps) {
   const { noun, label } = parseName(name)
   const [confirmedRevision, setConfirmedRevision] = useState<string>()
   const isPreview = confirmedRevision === undefined
-  const [allowsCleanup, setAllowsCleanup] = useState(false)
+  const [allow, setAllow] = useState<readonly string[]>([])
   const [reason, setReason] = useState('')
   const isDismissal = action === 'dismiss'
-  const verb = isDismissal ? 'Dismiss' : verbOf(group)
+  const verb = isDismissal ? 'Dismiss' : 'Retry'
   const progress = useRepair(action, {
     service,
     name,
     group: id,
     hasRuns: isDismissal ? undefined : hasRuns,
-    allowCleanup: allowsCleanup || undefined,
+    allow: isDismissal ? undefined : allow,
     dryRun: isPreview,
     revision: confirmedRevision,
     reason: isPreview ? undefined : reason.trim() || undefined,
@@ -108,8 +105,8 @@ export function RepairDialog({ group, action, onClose }: RepairProps) {
           />
         )}
         <Outcomes group={group} outcomes={outcomes} />
-        {isPreview && (allowsCleanup || outcomes.some(({ needsCleanup }) => needsCleanup)) && (
-          <CleanupField isChecked={allowsCleanup} onChange={setAllowsCleanup} />
+        {isPreview && (
+          <AllowRisks offered={outcomes.flatMap(({ risks = [] }) => risks)} allow={allow} onChange={setAllow} />
         )}
         {isPreview ? (
           <ReasonField isRequired={isDismissal} value={reason} onChange={setReason} />
@@ -124,20 +121,6 @@ export function RepairDialog({ group, action, onClose }: RepairProps) {
         <Buttons {...{ group, progress, verb, isPreview }} onClose={close} />
       </form>
     </Dialog>
-  )
-}
-
-function CleanupField(props: { isChecked: boolean; onChange: (isChecked: boolean) => void }) {
-  return (
-    <label class="row">
-      <input
-        type="checkbox"
-        checked={props.isChecked}
-        onChange={() => props.onChange(!props.isChecked)}
-      />
-      Include the runs that have cleaned up after their failure. I have checked that they may still
-      complete.
-    </label>
   )
 }
 

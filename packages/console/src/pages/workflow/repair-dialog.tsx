@@ -10,16 +10,13 @@ import type { RepairPlan, RunRepair, WorkflowDetails } from '../../api/types.ts'
 import { usePreview } from '../../api/use-preview.ts'
 import { ConfirmDialog } from '../../components/action-button.tsx'
 import { Notice } from '../../components/loaded.tsx'
+import { AllowRisks, ConfirmRisks, RISK_NAMES } from '../../components/risks.tsx'
 import { TextWithCode } from '../../components/values.tsx'
 import { capitalize } from '../../format.ts'
 
 /** The title and the introduction of each repair, by the label of its button. */
 const REPAIRS = {
-  Retry: ['Retry the run', 'The run continues now from its failing steps.'],
-  Restart: [
-    'Restart the run',
-    'The run goes forward again under its ID. What was undone runs again.',
-  ],
+  Retry: ['Retry the run', 'The run goes forward now under its ID, from its failing steps.'],
   'Repeat steps': [
     'Repeat the steps',
     'The run has completed. Select the steps that take effect again.',
@@ -36,9 +33,6 @@ const REPAIRS = {
 
 /** One of the repairs. */
 export type RepairKind = keyof typeof REPAIRS
-
-/** The children that a repair leaves out unless it is told otherwise. */
-const CHILD_RISKS = ['aborted', 'canceled', 'interrupted']
 
 interface Choice {
   readonly label: string
@@ -83,9 +77,7 @@ export function RepairDialog(props: {
   const [choice, setChoice] = useState<Choice>()
   const { repeat, allow, riskFields } = useRiskyOptions(workflow)
   const choices = listChoices(workflow, props.kind)
-  const isRestart =
-    status === 'compensated' || status === 'completed' || (status === 'failed' && repeat.length > 0)
-  const route = isRestart ? 'POST /api/workflow/restart' : 'POST /api/workflow/retry'
+  const route = 'POST /api/workflow/retry'
   const repair = { service, name, id, ...choice?.options, result: choice?.result, repeat, allow }
   const isComplete =
     choices.length > 0
@@ -160,12 +152,7 @@ function useRiskyOptions(workflow: WorkflowDetails) {
                 onInput={(event) => setChildSteps(event.currentTarget.value)}
               />
             </label>
-            <Checkboxes
-              legend="Also run the children that were"
-              values={CHILD_RISKS}
-              checked={allow}
-              onChange={setAllow}
-            />
+            <AllowRisks offered={RISK_NAMES} allow={allow} onChange={setAllow} />
           </>
         )}
       </div>
@@ -174,7 +161,7 @@ function useRiskyOptions(workflow: WorkflowDetails) {
   return { repeat, allow, riskFields }
 }
 
-/** The form cannot be submitted until each risk is checked. A new preview renders new, unchecked boxes. */
+/** A new preview renders new, unchecked boxes. */
 function Plan({ plan }: { plan: RepairPlan }) {
   return (
     <>
@@ -188,23 +175,7 @@ function Plan({ plan }: { plan: RepairPlan }) {
           ))}
         </ul>
       </div>
-      {plan.unknownSteps.length > 0 && (
-        <label class="choice notice warn">
-          <input type="checkbox" required />
-          <span>
-            I have checked that the last attempt of <code>{plan.unknownSteps.join(', ')}</code> had
-            no effect.
-          </span>
-        </label>
-      )}
-      {plan.risks.map(({ risk, problem }) => (
-        <label key={risk} class="choice notice warn">
-          <input type="checkbox" required />
-          <span>
-            Continue although <TextWithCode text={problem} />.
-          </span>
-        </label>
-      ))}
+      <ConfirmRisks noun="run" risks={plan.risks} />
     </>
   )
 }

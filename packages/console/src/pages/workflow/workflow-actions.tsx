@@ -19,7 +19,7 @@ export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
     workflow.stuckReason !== null || timeline.some((step) => step.setback !== undefined)
   const needsRepair = isOpen ? isFailing : status !== 'completed'
   const repairs: (RepairKind | false)[] = [
-    needsRepair && (status === 'compensated' ? 'Restart' : 'Retry'),
+    needsRepair && 'Retry',
     status === 'completed' && 'Repeat steps',
     needsRepair && listChoices(workflow, 'Record an outcome').length > 0 && 'Record an outcome',
     status !== 'completed' &&

@@ -594,8 +594,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'the work may or may not have taken effect',
     fix:
-      'If it has not, retry it. ' +
-      'If it has, run `holdfast jobs cancel` or `holdfast workflows retry --assume succeeded`.',
+      'Run `holdfast jobs retry` or `holdfast workflows retry` with `--assume succeeded` if it has, ' +
+      'and with `--allow duplicate` or `--assume failed` if it has not.',
   },
   HF_FAIL_REQUESTED: {
     effect: 'none',

@@ -2,7 +2,7 @@
  * Declares the `holdfast jobs` commands. `jobs.ts` implements them and is loaded on demand.
  */
 import { type Command, Option } from 'commander'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
+import { ALLOW_OPTION, BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the job, such as 'export' or 'orders#export'"] as const
@@ -33,6 +33,14 @@ export function addJobCommands(parent: Command): void {
   addChange(parent, 'retry', ['scheduled', 'ready', 'parked', 'failed', 'stuck']).description(
     'run failed, parked or scheduled jobs now, from their checkpoints, and end the cooldown of their keys',
   )
+    .option(...ALLOW_OPTION)
+    .addOption(
+      new Option(
+        '--assume <outcome>',
+        'record the outcome of a job that may have taken effect instead of running it; needs --reason',
+      ).choices(['succeeded', 'failed']),
+    )
+    .option('--result <json>', 'with --assume succeeded, what the job returns')
   addChange(parent, 'cancel', UNFINISHED).description('cancel unfinished jobs for good')
 }
 

@@ -28,6 +28,12 @@ interface ListOptions extends FilterOptions {
   readonly json?: boolean
 }
 
+interface ChangeOptions extends SelectionOptions {
+  readonly allow?: readonly string[]
+  readonly assume?: string
+  readonly result?: string
+}
+
 type ListedJob = OperationResults['jobs.list'][number] & { readonly service: string }
 
 /** Prints jobs. Exits with 1 if a listed job is parked. */
@@ -92,18 +98,20 @@ export async function runChange(
   action: 'retry' | 'cancel',
   given: string,
   operands: readonly string[],
-  options: SelectionOptions,
+  options: ChangeOptions,
 ): Promise<void> {
   const { id, folder } = readSelection('job', operands, options)
-  const { all = false, yes = false, status, tenant, error } = options
+  const { all = false, yes = false, status, tenant, error, allow, assume, result } = options
   const system = await loadOrReadSystem(folder)
   const { service, name } = await findQueue(system, 'job', given)
   const dryRun = all && !yes
-  const parameters = { name, id, all, status, tenant, error, dryRun, ...authorOf(options) }
+  const repair = action === 'retry' && { allow, assume, result }
+  const parameters = { name, id, all, status, tenant, error, dryRun, ...repair, ...authorOf(options) }
   const { count, notes } = await runOnService(system, service, `jobs.${action}`, parameters)
   if (options.json) return printJson({ service: service.name, name, dryRun, count, notes })
   const jobs = plural(count, 'job')
-  if (dryRun) print(`Nothing was changed. Pass --yes to ${action} ${jobs}.`)
+  if (dryRun) print(`Nothing was changed. Pass --yes to ${assume ? 'settle' : action} ${jobs}.`)
+  else if (assume) print(`${jobs} recorded as ${assume}`)
   else print(`${jobs} ${action === 'retry' ? 'retried' : 'canceled'}`)
   for (const note of notes) print(note)
 }

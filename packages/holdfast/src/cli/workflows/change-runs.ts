@@ -60,8 +60,8 @@ const CANCEL_OUTCOMES: Readonly<Record<OperationResults['workflows.cancel'], str
   'too-late':
     'has passed its pivot, so it and its children go on. It is canceled only if it starts another cycle.',
   compensating: 'is already being compensated',
-  compensated: 'has already been compensated. A repair with --all now skips it.',
-  failed: 'has already failed. A repair with --all now skips it.',
+  compensated: 'has already been compensated. A repair now needs --allow canceled.',
+  failed: 'has already failed. A repair now needs --allow canceled.',
 }
 
 /** Changes runs. Exits with 1 if a cancellation comes too late, or if a worker keeps holding a selected run. */
@@ -173,7 +173,7 @@ async function apply(change: Change, id: string): Promise<Outcome> {
   if (action === 'retry' || action === 'restart') {
     const { assume, correct, result, step, repeat, allow } = options
     const parameters = { ...target, assume, correct, result, step, repeat, allow, dryRun: isDryRun }
-    const fields = await run(`workflows.${action}`, parameters)
+    const fields = await run('workflows.retry', parameters)
     const outcome = isDryRun ? 'would continue' : 'continues'
     return { outcome, lines: describeRepair(fields), fields }
   }

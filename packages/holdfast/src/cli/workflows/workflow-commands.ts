@@ -3,7 +3,7 @@
  * on demand.
  */
 import { type Command, Option } from 'commander'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
+import { ALLOW_OPTION, BY_OPTION, collect, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 import type { RunAction } from './change-runs.ts'
 
@@ -44,11 +44,11 @@ export function addWorkflowCommands(parent: Command): void {
     .action(async (name, id, folder, options) =>
       (await workflows()).runShow(name, { id, folder }, options),
     )
-  addRepair(addChange(parent, 'retry', REPAIRABLE)).description(
-    'continue a run that is failing, stuck or failed, with its failed children',
+  addRepair(addChange(parent, 'retry', [...REPAIRABLE, 'completed'])).description(
+    'continue a run that is failing, stuck, failed or compensated, with its failed children',
   )
   addRepair(addChange(parent, 'restart', [...REPAIRABLE, 'completed'])).description(
-    'like retry, but also run undone steps again; without --yes, show what would run',
+    'like retry, but only show what would run until you pass --yes, also for one ID',
   )
   addChange(parent, 'cancel', REPAIRABLE).description(
     'compensate a run and its children, unless one has passed a pivot',
@@ -62,6 +62,7 @@ export function addWorkflowCommands(parent: Command): void {
       'replay all unfinished runs with this code, without effects; exit with 1 if one does not fit',
     )
     .argument(...FOLDER_ARGUMENT)
+    .option('--other <name>', 'a stored workflow that another program runs on this database', collect)
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await workflows()).runCheck(folder, options))
 }
@@ -90,14 +91,10 @@ function addRepair(command: Command): Command {
   return command
     .option(
       '--repeat <step>',
-      'run this step again although it may have taken effect; of its children, only those that have not completed. A name also selects the unsuccessful steps name:1, name:2 and so on',
+      'run this step again although it has an outcome; of its children, only those that have not completed. A name also selects the unsuccessful steps name:1, name:2 and so on',
       collect,
     )
-    .option(
-      '--allow <risk>',
-      'accept a risk that a refusal has named: aborted, canceled, interrupted, cleanup, used-result or paid',
-      collect,
-    )
+    .option(...ALLOW_OPTION)
     .addOption(
       new Option(
         '--assume <outcome>',
@@ -110,8 +107,4 @@ function addRepair(command: Command): Command {
       '--result <json>',
       'with --assume succeeded or --correct, what the step returns; write a Date as {"~date":"…"}',
     )
-}
-
-function collect(value: string, earlier: readonly string[] | undefined): string[] {
-  return [...(earlier ?? []), value]
 }

@@ -1,7 +1,7 @@
 /**
  * The `holdfast workflows` commands that inspect runs.
  */
-import { escapeText, usageError } from '../../base/errors/index.ts'
+import { usageError } from '../../base/errors/index.ts'
 import { qualifyId } from '../../execution/auth/index.ts'
 import { describeUncheckedSteps } from '../../features/workflows/index.ts'
 import type { Service, System } from '../../model/index.ts'
@@ -83,8 +83,9 @@ export async function runShow(
 }
 
 /** Replays the unfinished runs with the code in `folder`. Exits with 1 if it would park one. */
-export async function runCheck(folder: string, options: SelectionOptions): Promise<void> {
-  const checks = await runOnEachService(await loadSystem(folder), 'workflows.check')
+export async function runCheck(folder: string, options: SelectionOptions & { readonly other?: readonly string[] }): Promise<void> {
+  const { other } = options
+  const checks = await runOnEachService(await loadSystem(folder), 'workflows.check', { other })
   const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
     checks.reduce((total, { result }) => total + result[field], 0)
   const [checked, unfitCount, parkedCount] = [sum('checked'), sum('unfitCount'), sum('parkedCount')]
@@ -92,10 +93,9 @@ export async function runCheck(folder: string, options: SelectionOptions): Promi
     result.unfit.map((each) => Object.assign({ service: service.name }, each)),
   )
   const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
-  const otherWorkflows = checks.flatMap(({ result }) => result.otherWorkflows)
   if (unfitCount > 0) process.exitCode = 1
   if (options.json)
-    return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps, otherWorkflows })
+    return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps })
   for (const paragraph of formatUnfitRuns(unfit)) print(paragraph)
   const total = unfitCount + parkedCount
   if (total > unfit.length) print(`Not listed: ${plural(total - unfit.length, 'more run')}.`)
@@ -104,9 +104,4 @@ export async function runCheck(folder: string, options: SelectionOptions): Promi
   if (parkedCount > 0)
     print(`Already parked, which does not fail the check: ${plural(parkedCount, 'run')}.`)
   if (uncheckedSteps.length > 0) print(`${describeUncheckedSteps(uncheckedSteps)}.`)
-  if (otherWorkflows.length > 0)
-    print(
-      `Not checked: ${escapeText(otherWorkflows.join(', '))}, which another live worker declares. ` +
-        'If this code replaces that worker, those runs will have none.',
-    )
 }

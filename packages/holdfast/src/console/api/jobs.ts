@@ -18,7 +18,7 @@ export interface JobRoutes {
   'GET /api/jobs': Route<Partial<JobSelection> & Paging, WorkList<JobSummary>>
   /** The job's `tenant` is optional, and makes the lookup cheaper. */
   'GET /api/job': Route<{ service: string; name: string; id: string; tenant?: string }, JobDetails>
-  'POST /api/jobs/retry': Route<JobChange & Revised, ChangeResult & Revised>
+  'POST /api/jobs/retry': Route<JobChange & JobRepair & Revised, ChangeResult & Revised>
   'POST /api/jobs/cancel': Route<JobChange & Revised, ChangeResult & Revised>
 }
 
@@ -55,4 +55,11 @@ export interface WorkList<Item> extends Page<Item>, Gathered {
 export interface JobChange extends JobSelection, Change {
   readonly all?: boolean
   readonly dryRun?: boolean
+}
+
+/** The options are those of `holdfast jobs retry`. `result` is JSON text. */
+export interface JobRepair {
+  readonly allow?: readonly string[]
+  readonly assume?: 'succeeded' | 'failed'
+  readonly result?: string
 }

@@ -15,7 +15,7 @@ export interface OverviewRoutes {
   'POST /api/errors/repair': Route<GroupRepairRequest, GroupRepair>
   /** Has the batches of a repair. It needs a `reason`, except in a dry run. */
   'POST /api/errors/dismiss': Route<
-    Omit<GroupRepairRequest, 'hasRuns' | 'allowCleanup'>,
+    Omit<GroupRepairRequest, 'hasRuns' | 'allow'>,
     GroupRepair
   >
   /** Dismisses one job or run. It needs a `reason`, and the `tenant` of a job that has one. */
@@ -52,8 +52,8 @@ export interface GroupRepairRequest extends QueueName, Change, Revised {
   readonly group: string
   /** As in the group. Without it, runs and their failed jobs are left out. */
   readonly hasRuns?: boolean
-  /** With `hasRuns`, includes the runs that have acted on their failure, as `--allow cleanup` does. */
-  readonly allowCleanup?: boolean
+  /** The risks that the operator accepts, as with `--allow`. */
+  readonly allow?: readonly string[]
   readonly dryRun?: boolean
   readonly after?: string
 }

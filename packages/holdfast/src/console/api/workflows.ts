@@ -11,7 +11,6 @@ export interface WorkflowRoutes {
   'GET /api/workflows': Route<WorkflowQuery, WorkList<WorkflowSummary>>
   'GET /api/workflow': Route<WorkflowRef, WorkflowDetails>
   'POST /api/workflow/retry': Route<RunRepair, RepairPlan>
-  'POST /api/workflow/restart': Route<RunRepair, RepairPlan>
   'POST /api/workflow/abandon': Route<WorkflowRef & Change, ChangeResult>
   'POST /api/workflow/cancel': Route<WorkflowRef & Change, ChangeResult>
 }
@@ -36,8 +35,6 @@ export interface RunRepair extends WorkflowRef, Change, Revised {
 
 /** What a repair has done, or would do. */
 export interface RepairPlan extends ChangeResult, Revised {
-  /** The steps with `maxAttempts: 1` that would run again although they may have taken effect. */
-  readonly unknownSteps: readonly string[]
   /** One for each step, and then the notes. */
   readonly lines: string[]
   /** What the operator has to add to `allow`. Only a dry run has any. */

@@ -39,6 +39,7 @@ export const JOB_SUMMARY: FieldMasks<JobSummary> = {
   errorCode: keepCode,
   inputPreview: 'hide',
   worker: 'show',
+  risks: { risk: 'show', problem: 'show' },
   parent: { name: 'show', tenant: 'show', id: 'show', runId: 'show', key: 'hide', wakes: 'show' },
 }
 
@@ -67,23 +68,25 @@ export const JOB_ROUTES: Handlers<JobRoutes> = {
       return { service, ...(await read(service, 'jobs.show', given.all())) }
     },
   },
-  'POST /api/jobs/retry': changeRoute('retry', 'Retried'),
-  'POST /api/jobs/cancel': changeRoute('cancel', 'Canceled'),
+  'POST /api/jobs/retry': changeRoute('retry', 'Retried', ['allow', 'assume', 'result']),
+  'POST /api/jobs/cancel': changeRoute('cancel', 'Canceled', []),
 }
 
 function changeRoute(
   action: 'retry' | 'cancel',
   done: string,
+  options: readonly string[],
 ): Handlers<JobRoutes>['POST /api/jobs/retry'] {
   return {
     permission: 'change',
-    parameters: [...JOBS, 'all', 'dryRun', 'reason', 'revision'],
+    parameters: [...JOBS, ...options, 'all', 'dryRun', 'reason', 'revision'],
     payloadParameters: ['error'],
     withoutPayloads: { message: 'show', revision: 'show' },
     run: async (context, given) => {
       if (action === 'retry' || given.flag('all') === true) assertRevision(given)
       const { count, notes, revision } = await change(context, given, `jobs.${action}`)
       const verb = given.flag('dryRun') === true ? `This will ${action}` : done
+      if (given.optionalText('assume') !== undefined) return { message: 'The outcome was recorded.' }
       return { message: [`${verb} ${plural(count, 'job')}.`, ...notes].join(' '), revision }
     },
   }

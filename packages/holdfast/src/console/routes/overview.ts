@@ -12,7 +12,7 @@ const NAMED = { service: 'show', name: 'show' } as const
 const GROUPS_MAX = 200
 
 /** The operations word `lines` for the user, with names and IDs only. */
-const BATCH = { next: 'show', revision: 'show', outcomes: { ids: 'show', lines: 'show' } } as const
+const BATCH = { next: 'show', revision: 'show', outcomes: { ids: 'show', lines: 'show', risks: 'show' } } as const
 
 /** The handlers by route. */
 export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
@@ -86,7 +86,7 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
       ...QUEUE,
       'group',
       'hasRuns',
-      'allowCleanup',
+      'allow',
       'dryRun',
       'after',
       'revision',
@@ -97,7 +97,7 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
       assertRevision(given)
       const { name: queue, hasRuns: _, ...rest } = given.all()
       const operation =
-        given.flag('hasRuns') === true ? 'workflows.restartGroup' : 'jobs.retryGroup'
+        given.flag('hasRuns') === true ? 'workflows.retryGroup' : 'jobs.retryGroup'
       return change(given.text('service'), operation, { ...rest, queue })
     },
   },

@@ -99,8 +99,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
     },
     run: showWorkflow,
   },
-  'POST /api/workflow/retry': repairRoute('retry'),
-  'POST /api/workflow/restart': repairRoute('restart'),
+  'POST /api/workflow/retry': repairRoute(),
   'POST /api/workflow/abandon': {
     permission: 'change',
     parameters: [...WORKFLOW, 'reason'],
@@ -122,9 +121,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
   },
 }
 
-function repairRoute(
-  action: 'retry' | 'restart',
-): Handlers<WorkflowRoutes>['POST /api/workflow/retry'] {
+function repairRoute(): Handlers<WorkflowRoutes>['POST /api/workflow/retry'] {
   return {
     permission: 'change',
     parameters: [
@@ -143,7 +140,6 @@ function repairRoute(
     withoutPayloads: {
       message: 'show',
       revision: 'show',
-      unknownSteps: 'show',
       lines: hideReason,
       risks: { risk: 'show', problem: hideReason },
     },
@@ -152,16 +148,10 @@ function repairRoute(
       const isDryRun = given.flag('dryRun') === true
       const preview = isDryRun && { listRisks: true, reason: 'A preview' }
       const parameters = { ...given.all(), ...preview }
-      const report = await context.change(given.text('service'), `workflows.${action}`, parameters)
+      const report = await context.change(given.text('service'), 'workflows.retry', parameters)
       const message = isDryRun ? 'Nothing was changed.' : 'The run continues.'
-      const { revision, unknownSteps = [] } = report
-      return {
-        message,
-        revision,
-        unknownSteps,
-        lines: describeRepair(report),
-        risks: report.risks ?? [],
-      }
+      const { revision, risks = [] } = report
+      return { message, revision, lines: describeRepair(report), risks }
     },
   }
 }

@@ -25,8 +25,6 @@ export interface RetryState {
   readonly jitter: number
   /** True if the attempt has called a function that `maxAttempts: 1` allows to start only once. */
   readonly hasUsedOnlyStart?: boolean
-  /** True if the function has succeeded, and the error has occurred while its result was being saved. */
-  readonly hasReturned?: boolean
 }
 
 /** Work that Holdfast has turned away, and a parked item, resume within this time after a repair. */
@@ -48,10 +46,9 @@ export function afterAttempt(
   const code = errorCodeOf(cause)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const isFailure = errorClass === 'failed' || errorClass === 'permanent'
-  // Only the function itself can say that it has not succeeded, by throwing or with `fail` or `retryAfter`.
-  const hasThrown = isFailure && code !== 'HF_ATTEMPT_TIMEOUT' && state.hasReturned !== true
-  const isAnswer = hasThrown || code === 'HF_FAIL_REQUESTED' || errorClass === 'postponed'
-  if (state.hasUsedOnlyStart === true && !isAnswer) return { ...parkInterrupted(error), isFailure }
+  // An error is no proof that nothing has happened. Only the function can say so, with `fail` or `retryAfter`.
+  const isAnswer = code === 'HF_FAIL_REQUESTED' || errorClass === 'postponed'
+  if (state.hasUsedOnlyStart === true && !isAnswer) return { ...parkUnknown(error), isFailure }
   if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure }
   if (errorClass === 'failed')
     return { ...afterFailure(state, retryAfterMs, error), code, isFailure }
@@ -91,7 +88,7 @@ function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error: string):
 }
 
 /** Parks work whose only start has ended without an outcome. `cause` says how it has ended. */
-export function parkInterrupted(cause: string): Release & { readonly error: string } {
+export function parkUnknown(cause: string): Release & { readonly error: string } {
   const detail = `\`maxAttempts: 1\` forbids a second start. Check before you retry it. It has ended with ${cause}`
   const error = new HoldfastError('HF_OUTCOME_UNKNOWN', { detail })
   return { status: 'parked', error: describeError(error), code: error.code }

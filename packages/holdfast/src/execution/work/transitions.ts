@@ -164,18 +164,23 @@ export const RELEASE_SQL: string = `error = nullif(coalesce(new_error, error), '
   setback_at = case when to_status <> 'ready' then now() else setback_at end,
   retried_ms = coalesce(used_ms + extract(epoch from ${DUE_AT} - now()) * 1000, retried_ms)`
 
-/** Gives up a lease. Returns the item's new status, unless the lease was lost. @throws HF_DB_* */
+/**
+ * Gives up a lease. Returns the item's new status, unless the lease was lost. `assignments` are made too.
+ *
+ * @throws HF_DB_*
+ */
 export async function release(
   database: Pick<Database, 'queryAll'>,
   table: string,
   { name, tenant, id, owner, progress }: Lease,
   ending: Release,
+  ...assignments: readonly string[]
 ): Promise<Outcome['status']> {
   // $1 to $3 identify the item, and $4 the claim. $5 is the latest progress, and $6 the release.
   const text = `
     update hf.${table}
     set progress = coalesce($5::text::jsonb, progress),
-      ${RELEASE_SQL}
+      ${[RELEASE_SQL, ...assignments].join(', ')}
     from json_to_record($6::text::json) as ending(${RELEASE_COLUMNS})
     where name = $1
       and tenant = $2

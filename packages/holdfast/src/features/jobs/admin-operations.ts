@@ -3,7 +3,7 @@
  *
  * They depend only on what the database holds, so they also reach jobs that no release declares.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, plural } from '../../base/errors/index.ts'
 import { auditStatement, type Database, isOwnedSql } from '../../db/index.ts'
 import {
   addQueueCounts,
@@ -29,10 +29,11 @@ import {
   readPayloads,
   summarySql,
 } from './admin.ts'
-import { changeJobs } from './changes.ts'
+import { type Candidate, changeJobs, type ChangeOptions, explainSkip, type JobAction } from './changes.ts'
 import { isJobId } from './filter.ts'
 import { type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
+import { readAllowed } from './risks.ts'
 import { searchOperations, type SearchResult } from './search-operations.ts'
 import type { Found } from './search.ts'
 import type { Selection } from './selection.ts'
@@ -43,7 +44,7 @@ import { findOperation } from './text-search.ts'
 import { readWaitReasons } from './wait-facts.ts'
 import type { WaitReason } from './wait-reasons.ts'
 
-type JobAction = 'retry' | 'cancel'
+type Verb = 'retry' | 'cancel'
 
 /** The result of each operation. */
 export interface JobResults {
@@ -76,7 +77,9 @@ const MEASURE_MS_MAX = 5_000
 
 const FILTER = ['name', 'id', 'status', 'tenant', 'error']
 
-const CHANGEABLE: Readonly<Record<JobAction, readonly string[]>> = {
+const CHANGE = [...FILTER, 'all', 'dryRun', 'revision']
+
+const CHANGEABLE: Readonly<Record<Verb, readonly string[]>> = {
   retry: ['scheduled', 'ready', 'parked', 'failed', 'stuck'],
   cancel: ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck'],
 }
@@ -85,10 +88,7 @@ const MOVING =
   'Jobs cannot be reached while their bucket changes shards. Repeat this after the move.'
 const CHANGED_SINCE =
   'Jobs that were added, have failed or were retried since the preview are left out, also after a resent request.'
-const NOT_RETRIED =
-  'A filter leaves out jobs that have never started, failed jobs whose unique key a later job has, ' +
-  'and the failed jobs of workflows, which need `holdfast workflows retry` or `restart`. ' +
-  'Jobs that may have taken effect need their IDs, or `--error HF_OUTCOME_UNKNOWN`.'
+const EXAMPLE_IDS_MAX = 3
 
 const SEARCH = searchOperations(FILTER, async (call, database, request) => {
   const page = await findJobs(database, await readSelection(call, database), request)
@@ -113,8 +113,8 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
       history: await readHistory(database, job),
     }
   }),
-  'jobs.retry': change([...FILTER, 'all', 'dryRun', 'revision'], (call) => apply(call, 'retry')),
-  'jobs.cancel': change([...FILTER, 'all', 'dryRun', 'revision'], (call) => apply(call, 'cancel')),
+  'jobs.retry': change([...CHANGE, 'allow', 'assume', 'result'], (call) => apply(call, 'retry')),
+  'jobs.cancel': change(CHANGE, (call) => apply(call, 'cancel')),
   'jobs.queues': list([], async (call) => {
     const counts = await onEachDatabase(call, (each) =>
       measureQueues(each, 'job', call.service.jobs, MEASURE_MS_MAX),
@@ -129,21 +129,24 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   }),
 }
 
-async function apply(call: OperationCall, action: JobAction): Promise<ChangedJobs> {
+async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   const { parameters, operator } = call
   const [name, selection] = [parameters.text('name'), readFilter(call)]
   const [item, status] = [selection.ids?.[0], selection.statuses?.[0]]
   // Changing many jobs needs `--all`, so that an operator who forgets the ID does not change them all.
   const isAll = parameters.flag('all') === true
   if (isAll === (item !== undefined)) throw usage('pass either the ID of one job or --all')
-  if (status !== undefined && !CHANGEABLE[action].includes(status))
-    throw usage(`to ${action} jobs, the status must be one of ${CHANGEABLE[action].join(', ')}`)
+  if (status !== undefined && !CHANGEABLE[verb].includes(status))
+    throw usage(`to ${verb} jobs, the status must be one of ${CHANGEABLE[verb].join(', ')}`)
+  const [action, options] = readAction(call, verb)
   const scope = Object.entries({
     status,
     tenant: selection.account,
     error: selection.error,
+    assume: parameters.optionalText('assume'),
+    allow: options.allow?.join() || undefined,
   }).flatMap(([field, value]) => (value === undefined ? [] : `${field}=${JSON.stringify(value)}`))
-  const entry = { kind: 'job', name, item, action: [action, ...scope].join(' ') }
+  const entry = { kind: 'job', name, item, action: [verb, ...scope].join(' ') }
   const revision = parameters.optionalText('revision')
   const isAsSeen = (database: Database): Selection['conditionSql'] => {
     if (revision === undefined) return undefined
@@ -151,10 +154,13 @@ async function apply(call: OperationCall, action: JobAction): Promise<ChangedJob
     // Each shard has its own clock.
     return unchangedSince(revision.split('_')[call.databases.indexOf(database)] ?? '')
   }
+  const skipped = new SkippedJobs(options)
   const run = async (database: Database): Promise<number> => {
     const selected = { ...(await readSelection(call, database)), conditionSql: isAsSeen(database) }
     const { changed } = await changeJobs(operatorStore(database), action, selected, {
+      ...options,
       isDryRun: parameters.flag('dryRun'),
+      onSkip: (job) => skipped.add(job),
       onBatch(executor, count) {
         const { text, params } = auditStatement(operator, { ...entry, count })
         return executor.query(text, params)
@@ -164,45 +170,73 @@ async function apply(call: OperationCall, action: JobAction): Promise<ChangedJob
   }
   if (!isAll) {
     const count = await run((await findOne(call)).database)
-    if (count === 0) throw explainRefusal(action, (await findOne(call)).job, revision)
+    if (count === 0) throw explainRefusal(verb, (await findOne(call)).job, revision, skipped.firstReason)
     return { count, notes: [] }
   }
   const isPreview = parameters.flag('dryRun') === true
   const preview = isPreview && { revision: (await onEachDatabase(call, readSetRevision)).join('_') }
   const wasMoving = await isMoving(call)
   const counts = await onEachDatabase(call, run)
-  const notes = action === 'retry' ? [NOT_RETRIED] : []
+  const notes = skipped.describe()
   if (revision !== undefined) notes.unshift(CHANGED_SINCE)
   if (wasMoving || (await isMoving(call))) notes.push(MOVING)
   return { count: counts.reduce((sum, each) => sum + each, 0), notes, ...preview }
 }
 
+function readAction({ parameters, operator }: OperationCall, verb: Verb): readonly [JobAction, ChangeOptions] {
+  const assumed = parameters.oneOf('assume', ['succeeded', 'failed'])
+  const result = parameters.optionalText('result')
+  if (result !== undefined && assumed !== 'succeeded') throw usage('--result needs --assume succeeded')
+  if (assumed === undefined) return [verb, { allow: readAllowed(parameters) }]
+  if ((operator.reason ?? '').trim() === '')
+    throw usage('--assume needs --reason, which says how you established the outcome')
+  try {
+    JSON.parse(result ?? 'null')
+  } catch {
+    throw usage('--result must be JSON')
+  }
+  return [assumed === 'failed' ? 'assumeFailed' : 'assumeSucceeded', { result }]
+}
+
+/** Counts the jobs that a change skips for each reason. */
+class SkippedJobs {
+  readonly #options: ChangeOptions
+  readonly #byReason = new Map<string, { count: number; ids: string[] }>()
+
+  constructor(options: ChangeOptions) {
+    this.#options = options
+  }
+
+  get firstReason(): string | undefined {
+    return this.#byReason.keys().next().value
+  }
+
+  add(job: Candidate): void {
+    const reason = explainSkip(job, this.#options)
+    const { count = 0, ids = [] } = this.#byReason.get(reason) ?? {}
+    this.#byReason.set(reason, { count: count + 1, ids: [...ids, job.id].slice(0, EXAMPLE_IDS_MAX) })
+  }
+
+  describe(): string[] {
+    return Array.from(this.#byReason, ([reason, { count, ids }]) => {
+      const more = count > ids.length ? ', …' : ''
+      return `Skipped ${plural(count, 'job')} (${ids.join(', ')}${more}). ${reason}`
+    })
+  }
+}
+
 function explainRefusal(
-  action: JobAction,
-  job: JobSummary,
-  revision = job.revision,
+  verb: Verb,
+  { name, id, status, parent, isCanceled, revision }: JobSummary,
+  seenRevision: string | undefined,
+  reason: string | undefined,
 ): HoldfastError {
-  const { name, id, status, parent } = job
-  const subject = `cannot ${action} the job '${name}' with the ID ${id}`
-  if (revision !== job.revision) return usage(`the job '${name}' with the ID ${id} ${HAS_CHANGED}`)
-  if (action === 'retry' ? job.canRetry : job.canCancel)
-    return usage(`${subject}: its status or its shard was changing`, 'Try again.')
-  if (action === 'retry' && status === 'failed' && job.error === 'erased')
-    return usage(`${subject}: its payloads were erased`, 'Enqueue a new job.')
-  if (action === 'retry' && status === 'failed' && parent !== null)
-    return usage(
-      `${subject}: its run of '${parent.name}' with the ID '${parent.runId}' may have acted on the failure`,
-      'Run `holdfast workflows retry` for that run, which also runs its failed jobs again. ' +
-        'If the run was compensated or has completed, use `holdfast workflows restart`.',
-    )
-  if (action === 'retry' && status === 'failed')
-    return usage(
-      `${subject}: a later job has its unique key`,
-      'Retry that job, or enqueue a new one.',
-    )
+  const subject = `the job '${name}' with the ID ${id}`
+  if ((seenRevision ?? revision) !== revision) return usage(`${subject} ${HAS_CHANGED}`)
+  const run = parent && ` It belongs to the run of '${parent.name}' with the ID '${parent.runId}'.`
   return usage(
-    `${subject}: its status is ${job.isCanceled ? 'canceled' : status}`,
-    'Nothing was changed.',
+    `cannot ${verb} ${subject}: its status is ${isCanceled ? 'canceled' : status}`,
+    `${reason ?? 'Its status or its shard was changing. Try again.'}${run ?? ''}`,
   )
 }
 

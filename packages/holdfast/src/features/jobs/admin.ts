@@ -3,10 +3,11 @@
  */
 import { type Database, epochMs } from '../../db/index.ts'
 import { type AttemptRecord, cooldownEndSql, isStuckSql } from '../../execution/work/index.ts'
-import type { JobProgress, JobStatus, WorkPage } from '../../model/index.ts'
+import { type JobProgress, type JobStatus, RISKS, type WorkPage } from '../../model/index.ts'
 import { ACTIONS, isBreakerOpenSql } from './changes.ts'
 import type { JobParent } from './enqueue.ts'
 import { REVISION_SQL } from './revisions.ts'
+import { type FoundRisk, JOB_RISKS_SQL } from './risks.ts'
 import { findPage, type Found, type PageRequest } from './search.ts'
 import {
   type Bind,
@@ -51,7 +52,9 @@ export interface JobSummary {
   readonly dueAtMs: number | null
   /** A retry that passes it applies only to this state of the job. */
   readonly revision: string
+  /** True if a retry that names the `risks` would run it. */
   readonly canRetry: boolean
+  readonly risks: readonly FoundRisk[]
   readonly canCancel: boolean
 }
 
@@ -82,8 +85,9 @@ export function summarySql(bind: Bind, selection: Selection): string {
     end as "dueAtMs",
     case when ${isStuckSql('job', thresholds)} then ${epochMs('retrying_since')} end as "stuckSinceMs",
     ${isBreakerOpen} as "isBreakerOpen",
-    ${ACTIONS.retry.refusalSql(bind, byId)} is null as "canRetry",
-    ${ACTIONS.cancel.refusalSql(bind, byId)} is null as "canCancel"`
+    ${ACTIONS.retry.refusalSql(bind, byId, { allow: RISKS })} is null as "canRetry",
+    ${JOB_RISKS_SQL} as risks,
+    ${ACTIONS.cancel.refusalSql(bind, byId, {})} is null as "canCancel"`
 }
 
 /** Returns a page of jobs, newest first. */

@@ -8,6 +8,7 @@
  *   A3. Only its parent run retries a failed child, because that run may have been compensated since.
  *   A4. A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt closes them.
  *   A5. A job that was erased never runs again, and no parent finds it.
+ *   A6. An ID accepts no risk (`risks.ts`). Only `allow` does.
  */
 import { type Executor, isHeldSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
 import {
@@ -17,14 +18,17 @@ import {
   lockStatement,
   RETRY_SQL,
   SCOPE_SQL,
+  setStatusSql,
 } from '../../execution/work/index.ts'
-import type { ChangeReport } from '../../model/index.ts'
+import type { ChangeReport, RepairOptions } from '../../model/index.ts'
 import { eraseKeysSql } from './erase-keys.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
+import { describeRisks, findUnnamed, type FoundRisk, hasUnnamedRiskSql, JOB_RISKS_SQL } from './risks.ts'
 import { findAll } from './search.ts'
 import { type Bind, buildStatement, matchesSql, type Selection } from './selection.ts'
 import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
+import { hasHashSql, UNIQUE_KEY_SQL } from './unique-keys.ts'
 
 /** Why a job is left as it is. */
 export const REFUSALS = {
@@ -40,16 +44,17 @@ export const REFUSALS = {
   needed: 'The run that has started it still needs it. Erase that run when it has ended.',
   superseded: 'A later job has its unique key. Retry that job, or enqueue a new one.',
   unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
-  unknown: 'It may have taken effect. Name it by its ID, or by the error HF_OUTCOME_UNKNOWN.',
+  unknown: 'It may have taken effect, so it waits for an operator.',
+  known: 'It is not parked with an unknown outcome.',
 } as const
 
-type Refusal = keyof typeof REFUSALS
+type Refusal = keyof typeof REFUSALS | 'risk'
 
 /** True if a later job has the same unique key. A retry could overlap that job, or undo its work. */
 const IS_SUPERSEDED = `exists (
   select
   from hf.job as later
-  where unique_key = job.unique_key
+  where ${hasHashSql('unique_key', UNIQUE_KEY_SQL)}
     and enqueued_at > job.enqueued_at
     and status <> 'canceled'
   ${OPTIMIZATION_FENCE}
@@ -84,13 +89,25 @@ export const ERASE_SQL = `(input, result, progress, attempt_history, final_error
     end
   ))`
 
+/** The options of a change. */
+export interface ChangeOptions extends RepairOptions {
+  /** For `assumeSucceeded`, the result as JSON text. */
+  readonly result?: string | undefined
+  /** True to report what would change. */
+  readonly isDryRun?: boolean | undefined
+  /** Runs in the transaction of each batch that has changed a job. */
+  readonly onBatch?: (executor: Executor, count: number) => Promise<unknown>
+  /** Receives every job that is skipped, whereas the report has only the first ones. */
+  readonly onSkip?: (job: Candidate) => void
+}
+
 interface Action {
   /** The statuses of a selection that names neither a status nor an ID. @defaultValue all */
   readonly statuses?: readonly string[]
   /** Returns the SQL for the `Refusal` of the row `job`, which is null if the job can be changed. */
-  refusalSql(bind: Bind, selection: Selection): string
+  refusalSql(bind: Bind, selection: Selection, options: ChangeOptions): string
   /** Without assignments, the job is deleted. */
-  readonly assignments?: string
+  readonly assignmentsSql?: (bind: Bind, options: ChangeOptions) => string
   readonly tells?: 'enqueued' | 'canceled'
 }
 
@@ -101,42 +118,78 @@ const removalRefusalSql = (): string => `case
   when hf.is_job_needed(parent) then 'needed'
 end`
 
+const assumptionRefusalSql = (): string =>
+  `case when not ${IS_OUTCOME_UNKNOWN_SQL} then 'known' end`
+
 /**
  * A job that still waits for its first attempt is retried only by its ID. Otherwise a retry of all jobs after an outage
- * would also send next month's reminders. One that may have taken effect needs its ID, or that error.
+ * would also send next month's reminders.
  */
-function retryRefusalSql(bind: Bind, selection: Selection): string {
-  const { ids, error, errorCode, thresholds = '{}' } = selection
-  const isNamed = ids !== undefined
-  const mayRepeat = isNamed || [error, errorCode].includes('HF_OUTCOME_UNKNOWN')
+function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOptions): string {
+  const { ids, thresholds = '{}' } = selection
   return `case
-    when status = 'failed' then case
+    when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} then case
       when ${IS_ERASED_SQL} then 'erased'
-      when parent is not null then 'child'
+      when status = 'failed' and parent is not null then 'child'
       when ${IS_SUPERSEDED} then 'superseded'
+      when ${hasUnnamedRiskSql(allow)} then 'risk'
     end
     ${HAS_ENDED}
-    when status = 'parked' then case when ${!mayRepeat} and ${IS_OUTCOME_UNKNOWN_SQL} then 'unknown' end
+    when status = 'parked' then null
     when status <> 'scheduled' and not ${isBreakerOpenSql(bind(thresholds))} then 'active'
-    when ${!isNamed} and started_at is null then 'unstarted'
+    when ${ids === undefined} and started_at is null then 'unstarted'
   end`
 }
 
+/** Notes that a job is no longer wanted, without ending it. `repaired-children.ts` of workflows reads `wakes`. */
+export const NOTE_CANCELLATION_SQL: string = `cancel_reason = 'Canceled', wakes = wakes + 1`
+
 /** What can be done to a job. */
-export type JobAction = 'cancel' | 'retry' | 'runNow' | 'erase' | 'delete'
+export type JobAction =
+  | 'cancel'
+  | 'withdraw'
+  | 'retry'
+  | 'assumeSucceeded'
+  | 'assumeFailed'
+  | 'runNow'
+  | 'erase'
+  | 'delete'
 
 /** The rules of each action. */
 export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   cancel: {
     statuses: ['unfinished'],
     refusalSql: () => `case ${HAS_ENDED} end`,
-    assignments: CANCEL_SQL,
+    assignmentsSql: () => CANCEL_SQL,
+    tells: 'canceled',
+  },
+  // The application would take the answer `canceled` for proof that a job has had no effect, and so it cannot
+  // cancel one with an unknown outcome. `changeSql` notes its wish instead.
+  withdraw: {
+    statuses: ['unfinished'],
+    refusalSql: () => `case ${HAS_ENDED} when ${IS_OUTCOME_UNKNOWN_SQL} then 'unknown' end`,
+    assignmentsSql: () => CANCEL_SQL,
     tells: 'canceled',
   },
   retry: {
     statuses: ['scheduled', 'ready', 'parked', 'failed'],
     refusalSql: retryRefusalSql,
-    assignments: `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}`,
+    assignmentsSql: () =>
+      `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null, unique_key = ${UNIQUE_KEY_SQL}`,
+    tells: 'enqueued',
+  },
+  assumeSucceeded: {
+    statuses: ['parked'],
+    refusalSql: assumptionRefusalSql,
+    assignmentsSql: (bind, { result }) => `${setStatusSql(`'completed'`)},
+      result = ${result === undefined ? 'null' : `${bind(result)}::json`}, checkpoint = null, error = null`,
+  },
+  // A worker then runs only `onFailed`.
+  assumeFailed: {
+    statuses: ['parked'],
+    refusalSql: assumptionRefusalSql,
+    assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
+      final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
     tells: 'enqueued',
   },
   runNow: {
@@ -145,21 +198,35 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
       when status = 'parked' then 'parked'
       when status <> 'scheduled' then 'active'
     end`,
-    assignments: `status = 'ready', wake_at = clock_timestamp()`,
+    assignmentsSql: () => `status = 'ready', wake_at = clock_timestamp()`,
     tells: 'enqueued',
   },
-  erase: { refusalSql: removalRefusalSql, assignments: ERASE_SQL },
+  erase: { refusalSql: removalRefusalSql, assignmentsSql: () => ERASE_SQL },
   delete: { refusalSql: removalRefusalSql },
 }
 
 /** A job that a change has found. */
 export interface Candidate extends Readonly<Record<'name' | 'tenant' | 'id', string>> {
   readonly refusal: Refusal | null
+  readonly risks: readonly FoundRisk[]
   /** The status after the change. */
   readonly status?: string
   /** The account and the key before the change. */
   readonly account?: string
   readonly key?: string
+}
+
+/** Returns the columns that say whether the row `job` can be changed. */
+export function decisionSql(bind: Bind, action: JobAction, selection: Selection, options: ChangeOptions): string {
+  const risks = action === 'retry' ? JOB_RISKS_SQL : `'[]'::json`
+  return `${ACTIONS[action].refusalSql(bind, selection, options)} as refusal, ${risks} as risks`
+}
+
+/** Returns the sentences that say why a job is skipped. */
+export function explainSkip({ refusal, risks }: Candidate, { allow }: RepairOptions): string {
+  if (refusal !== 'risk') return REFUSALS[refusal ?? 'changed']
+  const { problem, fix } = describeRisks(findUnnamed(risks, allow))
+  return `It ${problem}. ${fix}`
 }
 
 /** $1 is a JSON array of `Candidate`. */
@@ -173,17 +240,16 @@ function changeSql(
   action: JobAction,
   selection: Selection,
   batch: readonly Candidate[],
+  options: ChangeOptions,
 ): string {
-  const { assignments } = ACTIONS[action]
+  const assignments = ACTIONS[action].assignmentsSql?.(bind, options)
   const keys = batch.map(({ name, tenant, id }) => [name, tenant, id])
   return `
     with batch as materialized (
       -- Lock the jobs in the order of the primary key, and decide again (A2).
       select job.name as job_name, job.tenant as job_tenant, job.id as job_id, bucket as job_bucket,
         ${SCOPE_SQL} as job_scope, account as job_account, key as job_key,
-        case when ${matchesSql(bind, selection)} then ${ACTIONS[action].refusalSql(bind, selection)}
-          else 'changed'
-        end as refusal
+        ${matchesSql(bind, selection)} as is_match, ${decisionSql(bind, action, selection, options)}
       from json_array_elements(${bind(JSON.stringify(keys))}::json) as given(path)
         join hf.job as job on (job.name, job.tenant, job.id) = (path->>0, path->>1, (path->>2)::uuid)
       order by 1, 2, 3
@@ -193,9 +259,21 @@ function changeSql(
       -- Change those whose buckets this transaction can hold.
       ${assignments === undefined ? 'delete from hf.job using' : `update hf.job set ${assignments} from`} batch
       where (name, tenant, id) = (job_name, job_tenant, job_id)
+        and is_match
         and refusal is null
         and ${isHeldSql('job_bucket')}
       returning job_name, job_tenant, job_id, job_scope, status
+    ),
+    noted as (
+      -- A cancellation that comes too late keeps later retries away.
+      update hf.job
+      set ${NOTE_CANCELLATION_SQL}
+      from batch
+      where ${action === 'withdraw'}
+        and (name, tenant, id) = (job_name, job_tenant, job_id)
+        and is_match
+        and (refusal = 'unknown' or status = 'failed')
+        and ${isHeldSql('job_bucket')}
     ),
     cooled as (
       -- End the cooldown of the circuit breakers of the retried jobs (A4).
@@ -211,17 +289,10 @@ function changeSql(
     )
     select coalesce(json_agg(json_build_object(
       'name', job_name, 'tenant', job_tenant, 'id', job_id, 'status', status, 'account', job_account, 'key', job_key,
-      'refusal', case when status is null then coalesce(refusal, 'moving') end
+      'risks', risks,
+      'refusal', case when not is_match then 'changed' when status is null then coalesce(refusal, 'moving') end
     )), '[]')::text as jobs
     from batch left join changed using (job_name, job_tenant, job_id)`
-}
-
-/** The options of `changeJobs`. */
-export interface ChangeOptions {
-  /** True to report what would change. */
-  readonly isDryRun?: boolean | undefined
-  /** Runs in the transaction of each batch that has changed a job. */
-  readonly onBatch?: (executor: Executor, count: number) => Promise<unknown>
 }
 
 /** Changes those jobs of a batch that still match the selection (A2), and returns what has become of each. */
@@ -230,6 +301,7 @@ export async function changeBatch(
   action: JobAction,
   selection: Selection,
   batch: readonly Candidate[],
+  options: ChangeOptions,
 ): Promise<readonly Candidate[]> {
   const { executor } = tx
   // Take the queue's lock to wait for a claim in progress. If that claim has already read the old
@@ -241,7 +313,7 @@ export async function changeBatch(
     // Some clients cannot read a column of the type `void`.
     if (batch.some((each) => each.name === name)) await executor.query(`${text}::text`, params)
   }
-  const { text, params } = buildStatement((bind) => changeSql(bind, action, selection, batch))
+  const { text, params } = buildStatement((bind) => changeSql(bind, action, selection, batch, options))
   const { rows } = await executor.query<{ jobs: string }>(text, params)
   const jobs: readonly Candidate[] = JSON.parse(rows[0]?.jobs ?? '[]')
   const { tells } = ACTIONS[action]
@@ -260,27 +332,32 @@ export async function changeJobs(
   store: Store,
   action: JobAction,
   given: Selection,
-  { isDryRun = false, onBatch }: ChangeOptions = {},
+  options: ChangeOptions = {},
 ): Promise<ChangeReport> {
-  const rules = ACTIONS[action]
-  const statuses = given.statuses ?? (given.ids === undefined ? rules.statuses : undefined)
-  const columns = (bind: Bind): string =>
-    `name, tenant, id, ${rules.refusalSql(bind, given)} as refusal`
+  const { isDryRun = false, onBatch, onSkip } = options
+  const statuses = given.statuses ?? (given.ids === undefined ? ACTIONS[action].statuses : undefined)
+  const columns = (bind: Bind): string => `name, tenant, id, ${decisionSql(bind, action, given, options)}`
+  const isInBatch = ({ refusal }: Candidate): boolean => refusal === null || action === 'withdraw'
   const tally = new ChangeTally()
   for await (const found of findAll<Candidate>(store.executor, { ...given, statuses }, columns)) {
-    const batch = found.filter(({ refusal }) => refusal === null)
+    const batch = found.filter(isInBatch)
     const done =
       isDryRun || batch.length === 0
         ? batch
         : await store.transact(async (tx) => {
-            const jobs = await changeBatch(tx, action, given, batch)
+            const jobs = await changeBatch(tx, action, given, batch, options)
             const count = jobs.filter(({ refusal }) => refusal === null).length
             if (count > 0) await onBatch?.(tx.executor, count)
             return jobs
           })
-    for (const job of [...found.filter(({ refusal }) => refusal !== null), ...done])
-      if (job.refusal === null) tally.changed += 1
-      else tally.skip(job, REFUSALS[job.refusal])
+    for (const job of [...found.filter((each) => !isInBatch(each)), ...done]) {
+      if (job.refusal === null) {
+        tally.changed += 1
+        continue
+      }
+      tally.skip(job, explainSkip(job, options))
+      onSkip?.(job)
+    }
   }
   return tally.report()
 }

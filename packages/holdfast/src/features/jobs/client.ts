@@ -27,6 +27,7 @@ import {
   checkPage,
   findDeclared,
   listDeclarations,
+  splitAllowed,
   toChangeSelection,
   toSelection,
 } from './filter.ts'
@@ -92,15 +93,21 @@ export function createJobWriter(
       withCall(withStore, jobs, (call) =>
         changeJobs(call.store, action, toChangeSelection(call, target, options)),
       )
-  const cancel = (jobs: unknown, target: string | JobFilter, options?: TenantOption) =>
-    change('cancel')(jobs, target, options).then((report) =>
-      typeof target === 'string' ? describeCancellation(report) : report,
-    )
+  const cancel = (jobs: unknown, target: string | JobFilter, options?: TenantOption) => {
+    if (typeof target === 'string')
+      return change('withdraw')(jobs, target, options).then(describeCancellation)
+    const isDeliberate = [target?.status].flat().includes('parked')
+    return change(isDeliberate ? 'cancel' : 'withdraw')(jobs, target, options)
+  }
   return {
     ...createJobReader(toRead),
     // The type of `target` decides that of the result, as the overloads say.
     cancel: cancel as JobWriter['cancel'],
-    retry: change('retry'),
+    retry: (jobs: unknown, target: string | JobFilter, options = {}) =>
+      withCall(withStore, jobs, (call) => {
+        const [allowed, rest] = splitAllowed(call, options)
+        return changeJobs(call.store, 'retry', toChangeSelection(call, target, rest), allowed)
+      }),
     runNow: change('runNow'),
     erase: change('erase'),
     delete: change('delete'),
@@ -176,5 +183,6 @@ function describeCancellation({
   reasons: [skipped],
 }: ChangeReport): 'canceled' | 'too-late' | 'not-found' {
   if (changed > 0 || skipped?.reason === REFUSALS.canceled) return 'canceled'
-  return skipped?.reason === REFUSALS.ended ? 'too-late' : 'not-found'
+  const isTooLate = skipped?.reason === REFUSALS.ended || skipped?.reason === REFUSALS.unknown
+  return isTooLate ? 'too-late' : 'not-found'
 }

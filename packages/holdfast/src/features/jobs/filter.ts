@@ -13,10 +13,12 @@ import {
   assertKnownOptions,
   type Job,
   type ListOptions,
+  type RepairOptions,
   type TenantOption,
   type WorkFilter,
 } from '../../model/index.ts'
 import { unstorable, writeStoredJson } from '../../model/serialization/index.ts'
+import { checkRisks } from './risks.ts'
 import type { Selection, WorkKind } from './selection.ts'
 import type { CallerStore } from './store.ts'
 
@@ -129,6 +131,14 @@ export function toSelection(call: Call, filter: Filter): Selection {
     input: writeStoredJson(input),
     thresholds: breakerThresholds([...store.declared, ...jobs]),
   }
+}
+
+/** Separates `allow` from the other options of a retry. */
+export function splitAllowed(
+  { values }: Call,
+  { allow, ...rest }: TenantOption & RepairOptions,
+): readonly [RepairOptions, TenantOption] {
+  return [{ allow: checkRisks(allow, values.invalidValue) }, rest]
 }
 
 /** Returns the selection of a change (F2). `target` is a filter, or an ID to which `options` can add a tenant. */

@@ -5,7 +5,7 @@
  * jobs on the work queue.
  */
 export type { JobResults } from './admin-operations.ts'
-export { ERASE_SQL } from './changes.ts'
+export { ERASE_SQL, NOTE_CANCELLATION_SQL } from './changes.ts'
 export { eraseKeysSql } from './erase-keys.ts'
 export { createJobWait, createJobWriter, type WithJob } from './client.ts'
 export {
@@ -15,6 +15,7 @@ export {
   isJobId,
   listDeclarations,
   readTenant,
+  splitAllowed,
   toChangeSelection,
   toSelection,
 } from './filter.ts'
@@ -67,7 +68,7 @@ export { readWaitReasons } from './wait-facts.ts'
 export type { WaitReason } from './wait-reasons.ts'
 export { EndWatcher, type RowKey, type WaitContext, waitFor } from './waits.ts'
 export { jobsFeature } from './feature.ts'
-export { hasWorkerTable, listOtherProgramsNames, liveVersionSql } from './live-workers.ts'
+export { hasWorkerTable, liveVersionSql } from './live-workers.ts'
 export { JOB_ORPHANS } from './orphans.ts'
 export {
   type JobRuntime,
@@ -90,6 +91,7 @@ export type { AttemptOptions } from './attempt.ts'
 export { forTenant, storedPrincipalOf } from './actor.ts'
 export { correctRetention } from './retention.ts'
 export { HAS_CHANGED, RETRIED_CONTEXT_SQL, REVISION_SQL } from './revisions.ts'
+export { describeRisks, findUnnamed, type FoundRisk, JOB_RISKS_SQL, readAllowed } from './risks.ts'
 export { deriveKey } from './idempotency-key.ts'
 export {
   checkStart,

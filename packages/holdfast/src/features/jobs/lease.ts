@@ -89,9 +89,9 @@ const FENCES = {
   countFailure: fencedSql(`${RENEW}, error = $8, ${COUNT_FAILURE},
     setback_at = now(),
     retrying_since = coalesce(job.retrying_since, now())`),
-  fail: fencedSql(
-    `status = 'failed', error = job.final_error, final_error = null, crashes = 0, ${END}`,
-  ),
+  fail: fencedSql(`status = 'failed', error = job.final_error, final_error = null, crashes = 0, ${END},
+    setback_at = now(),
+    context = job.context || case when $8::boolean then '{"isHandled": true}'::jsonb else '{}' end`),
   extend:
     fencedSql(`${renewSql('job', '($7::float8 + $8::float8)')}, error = coalesce($9, job.error),
     setback_at = case when $9::text is not null then now() else job.setback_at end,
@@ -106,11 +106,13 @@ const FENCES = {
  * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes and of retry time start again.
  * - `complete` ends the job with a result.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
+ *   It also records whether there was an `onFailed` (`risks.ts`).
  * - `countFailure` records a failure after which the attempt keeps its lease.
  * - `extend` makes the lease last for `ms` more than usual, and can record an error.
  */
 export type FencedChange =
-  | readonly [kind: 'lock' | 'commit' | 'fail']
+  | readonly [kind: 'lock' | 'commit']
+  | readonly [kind: 'fail', isHandled: boolean]
   | readonly [kind: 'checkpoint' | 'complete', json: string | null]
   | readonly [kind: 'giveUp' | 'countFailure', error: string, failures: number, record: string]
   | readonly [kind: 'input', json: string, version: number]

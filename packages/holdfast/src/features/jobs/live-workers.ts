@@ -1,7 +1,7 @@
 /**
  * Records the names and versions that live workers declare, in `hf.job_worker` (ADR 0113).
  *
- * Only reports and the check of a release read the record. No claim depends on it, so a late or lost heartbeat cannot
+ * Only reports read the record. No claim depends on it, so a late or lost heartbeat cannot
  * stop or repeat work.
  */
 import { hash } from 'node:crypto'
@@ -9,7 +9,7 @@ import { type Database, IS_UNRECORDED_SQL, queryWithRelaySettings, sqlTag } from
 import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../../execution/work/index.ts'
-import { type Job, type Service, WORKER } from '../../model/index.ts'
+import type { Job } from '../../model/index.ts'
 import { declareStatement } from './declarations.ts'
 import { encodeLimits } from './stored-limits.ts'
 
@@ -67,28 +67,4 @@ export const liveVersionSql = (name: string): string => `(
 export async function hasWorkerTable(database: Database): Promise<boolean> {
   const { rows } = await database.query(`select where to_regclass('hf.job_worker') is not null`)
   return rows.length > 0
-}
-
-/** `$1` is the name of the service, and `$2` the names that it declares. */
-const SELECT_OTHERS_NAMES = `
-  select distinct jsonb_object_keys(versions) as name
-  from hf.job_worker
-  where seen_at > ${ORPHAN_CUTOFF_SQL}
-    and (service <> $1 or service = '${WORKER}')
-    and not jsonb_exists_any(versions, $2::text[])`
-
-/**
- * Returns the names that other live programs declare, which a deploy of `service` would not stop.
- *
- * Every `startWorker` has the same service name, so a worker counts as a release of the same program if the two
- * declare a common name.
- */
-export async function listOtherProgramsNames(
-  database: Database,
-  service: Service,
-): Promise<readonly string[]> {
-  if (!(await hasWorkerTable(database))) return []
-  const params = [service.name, service.jobs.map(({ name }) => name)]
-  const { rows } = await database.query<{ name: string }>(SELECT_OTHERS_NAMES, params)
-  return rows.map(({ name }) => name)
 }

@@ -21,8 +21,8 @@ export const microsSql = (time: string): string =>
 export const timeSql = (micros: string): string =>
   `to_timestamp(0) + ${micros}::bigint * interval '1 microsecond'`
 
-/** The `context` of a row that is being retried or repaired (V1). */
-export const RETRIED_CONTEXT_SQL: string = `(context
+/** The `context` of a row that is being retried or repaired (V1). Its next failure is a new one. */
+export const RETRIED_CONTEXT_SQL: string = `(context - 'isHandled'
   || jsonb_build_object('retriedAt', ${microsSql('clock_timestamp()')}))`
 
 const RETRIED_AT_SQL = timeSql(`(context->>'retriedAt')`)

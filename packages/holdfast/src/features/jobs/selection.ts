@@ -4,6 +4,7 @@
  * Code, the command line and the console all select work this way. Every parameter is text, which no driver converts.
  */
 import { atMs, type Statement } from '../../db/index.ts'
+import { hasHashSql } from './unique-keys.ts'
 
 /** Adds a parameter to the statement that is being built, and returns the SQL for its text. */
 export type Bind = (value: string | number) => string
@@ -95,13 +96,17 @@ export function storedStatusesOf({ kind, statuses }: Selection): readonly string
   return [...new Set(statuses.flatMap((status) => kind.statuses[status]?.stored ?? []))]
 }
 
-/** Matches the row `job` by a unique key. It computes the hash of `toRow` for the name and the tenant of `target`. */
-export function hasUniqueKeySql(bind: Bind, uniqueKey: string, target: string): string {
+/** Returns the SQL for the hash that `toRow` stores for a unique key, with the name and the tenant of `target`. */
+export function uniqueHashSql(bind: Bind, uniqueKey: string, target: string): string {
   const tenant = `coalesce(to_json(nullif(${target}.tenant, ''))::text, 'null')`
   const key = bind(JSON.stringify(uniqueKey))
   const hashed = `format('[[%s,%s,%s],%s]', to_json(${target}.name), ${tenant}, ${tenant}, ${key})`
-  return `job.unique_key = translate(encode(sha256(convert_to(${hashed}, 'UTF8')), 'base64'), '+/=', '-_')`
+  return `translate(encode(sha256(convert_to(${hashed}, 'UTF8')), 'base64'), '+/=', '-_')`
 }
+
+/** Matches the row `job` by a unique key. */
+export const hasUniqueKeySql = (bind: Bind, uniqueKey: string, target: string): string =>
+  hasHashSql('job.unique_key', uniqueHashSql(bind, uniqueKey, target))
 
 /**
  * Converts stored JSON text to `jsonb`, which has neither NUL nor lone surrogates (T4 in `stored-json.ts`). Each

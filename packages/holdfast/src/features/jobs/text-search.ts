@@ -21,7 +21,7 @@ import { CURSOR_SQL, findPage, type Found, mergePages } from './search.ts'
 import {
   type Bind,
   buildStatement,
-  hasUniqueKeySql,
+  uniqueHashSql,
   listSql,
   matchesSql,
   qualifiedIdSql,
@@ -29,6 +29,7 @@ import {
   type Selection,
   type WorkKind,
 } from './selection.ts'
+import { hasHashSql } from './unique-keys.ts'
 import { operatorStore } from './store.ts'
 import { readThresholds } from './stored-limits.ts'
 import { IN_CREATED_INDEX } from './tables.ts'
@@ -169,8 +170,10 @@ function probePairSql(bind: Bind, { all, text: { value, inPayloads } }: Lookup):
       : 'false',
   )
   if (!inPayloads) return byId
-  const hasKey = `${hasUniqueKeySql(bind, value, 'target')} and enqueued_at > '-infinity'`
-  return `${byId} union all ${probeSql(hasKey, `order by enqueued_at desc limit ${PAGE_ITEMS}`)}`
+  const hash = uniqueHashSql(bind, value, 'target')
+  const hasKey = `${hasHashSql('unique_key', hash)} and enqueued_at > '-infinity'`
+  const newest = `order by unique_key desc, enqueued_at desc limit ${PAGE_ITEMS}`
+  return `${byId} union all ${probeSql(hasKey, newest)}`
 }
 
 /** Selects the rows with the name of `target` that can be found without trying each tenant. */

@@ -170,7 +170,7 @@ function findOwnState(facts: WaitFacts, isDue: boolean): WaitReason[] {
 
 function describeParked({ code, wakeAtMs, isRun }: WaitFacts): string {
   if (code === 'HF_OUTCOME_UNKNOWN')
-    return 'An interrupted attempt may have taken effect. Find out whether it has before you retry it.'
+    return 'An attempt may have taken effect. Find out whether it has, and then record that or retry it.'
   if (isRun) return 'It is parked until a deploy or an operator removes the cause of its error.'
   return wakeAtMs === null
     ? 'It is parked until an operator retries it.'

@@ -20,6 +20,7 @@ import {
   GROUP_PARAMETERS,
   type GroupRepair,
   operatorStore,
+  readAllowed,
   readDismissal,
   readWaitReasons,
   searchOperations,
@@ -31,11 +32,9 @@ import {
   abandonRun,
   type AbandonedRun,
   cancelSelectedRun,
-  isRefusal,
   listRuns,
   type OperatorCancelResult,
   retryRun,
-  riskOf,
   RUN_FILTERS,
   type RunName,
   type RunTarget,
@@ -44,11 +43,11 @@ import {
   type WorkflowDetails,
   type WorkflowSummary,
 } from './admin.ts'
-import { restartGroup } from './group-restart.ts'
+import { retryGroup } from './group-retry.ts'
 import { describeLeftOver } from './pending-events.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
 import type { RepairReport } from './repair-report.ts'
-import { type Assumption, listRepeatable, type Risk, RISKS } from './repair-request.ts'
+import { type Assumption, listRepeatable } from './repair-request.ts'
 import { RUNS_FOR_OPERATORS } from './snapshots.ts'
 import type { Task } from './states.ts'
 import { withCurrentName } from './stored-names.ts'
@@ -65,9 +64,8 @@ export interface WorkflowResults {
   /** Whether the code of the process that runs the operation can continue the stored runs. */
   'workflows.check': ReleaseCheck
   'workflows.retry': RepairReport
-  'workflows.restart': RepairReport
   /** One batch of a group of `jobs.errorGroups`. */
-  'workflows.restartGroup': GroupRepair
+  'workflows.retryGroup': GroupRepair
   'workflows.cancel': OperatorCancelResult
   'workflows.abandon': AbandonedRun
 }
@@ -107,8 +105,9 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
     return { ...(call.canReadPayloads ? run : withoutPayloads(run)), ...dismissal, waitsFor }
   }),
   'workflows.check': {
-    ...read([], async (call) => {
-      const checks = await onEachDatabase(call, (database) => checkRuns(database, call.service))
+    ...read(['other'], async (call) => {
+      const others = readList(call, 'other')
+      const checks = await onEachDatabase(call, (each) => checkRuns(each, call.service, others))
       const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
         checks.reduce((total, each) => total + each[field], 0)
       return {
@@ -117,7 +116,6 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
         parkedCount: sum('parkedCount'),
         unfit: checks.flatMap(({ unfit }) => unfit),
         uncheckedSteps: [...new Set(checks.flatMap((each) => each.uncheckedSteps))],
-        otherWorkflows: [...new Set(checks.flatMap((each) => each.otherWorkflows))],
       }
     }),
     withoutTables: {
@@ -126,12 +124,10 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
       parkedCount: 0,
       unfit: [],
       uncheckedSteps: [],
-      otherWorkflows: [],
     },
   },
-  'workflows.retry': change(REPAIR, (call) => repair(call, false)),
-  'workflows.restart': change(REPAIR, (call) => repair(call, true)),
-  'workflows.restartGroup': change([...GROUP_PARAMETERS, 'allowCleanup'], restartGroup),
+  'workflows.retry': change(REPAIR, repair),
+  'workflows.retryGroup': change([...GROUP_PARAMETERS, 'allow'], retryGroup),
   'workflows.cancel': change(TARGET, async (call) =>
     cancelSelectedRun(operatorStore(await findOwner(call)), targetOf(call), call.operator),
   ),
@@ -193,39 +189,22 @@ function targetOf(call: OperationCall): RunTarget {
   return { ...nameOf(call), filter: isBulk ? filter : undefined }
 }
 
-async function repair(call: OperationCall, isRestart: boolean): Promise<RepairReport> {
+async function repair(call: OperationCall): Promise<RepairReport> {
+  const { parameters } = call
   const target = targetOf(call)
-  const allow = readList(call, 'allow').map((given) => {
-    const risk = RISKS.find((each) => each === given)
-    if (risk === undefined) throw usageError(`--allow must be one of ${RISKS.join(', ')}`)
-    return risk
-  })
   const request = {
     ...target,
-    isRestart,
-    allow,
+    allow: readAllowed(parameters),
     repeat: readList(call, 'repeat'),
     assumption: readAssumption(call, target),
-    isDryRun: call.parameters.flag('dryRun') === true,
-    isPreview: call.parameters.flag('listRisks') === true,
-    revision: call.parameters.optionalText('revision'),
+    isDryRun: parameters.flag('dryRun') === true,
+    isPreview: parameters.flag('listRisks') === true,
+    revision: parameters.optionalText('revision'),
     repeatableJobs: listRepeatable(call.service.jobs),
   }
-  const store = operatorStore(await findOwner(call))
-  if (call.parameters.flag('listRisks') !== true) return retryRun(store, request, call.operator)
-  if (!request.isDryRun) throw usageError("the parameter 'listRisks' needs 'dryRun'")
-  // Each round allows one more risk, so the report is that of the repair which the operator would confirm.
-  for (const risks: { risk: Risk; problem: string }[] = []; ;) {
-    try {
-      return { ...(await retryRun(store, request, call.operator)), risks }
-    } catch (error) {
-      if (!isRefusal(error)) throw error
-      const risk = riskOf(error)
-      if (risk === undefined || allow.includes(risk)) throw error
-      allow.push(risk)
-      risks.push({ risk, problem: error.detail })
-    }
-  }
+  if (request.isPreview && !request.isDryRun)
+    throw usageError("the parameter 'listRisks' needs 'dryRun'")
+  return retryRun(operatorStore(await findOwner(call)), request, call.operator)
 }
 
 function readList({ parameters }: OperationCall, name: string): string[] {

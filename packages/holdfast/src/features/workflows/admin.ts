@@ -25,7 +25,9 @@ import {
   ERASE_SQL,
   eraseKeysSql,
   findPage,
+  findUnnamed,
   type Found,
+  type FoundRisk,
   HAS_CHANGED,
   INPUT_PREVIEW_SQL,
   IS_ERASED_SQL,
@@ -39,9 +41,9 @@ import {
 import { readChildren, type StepChildren } from './child-summaries.ts'
 import { cancelRun, IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'
-import { listUnknownSteps, revisionOf } from './repair-preview.ts'
+import { revisionOf } from './repair-preview.ts'
 import type { RepairReport } from './repair-report.ts'
-import { type RepairOptions, RepairRefused, type Risk } from './repair-request.ts'
+import { RepairRefused, type RepairRequest, type RunRepairOptions } from './repair-request.ts'
 import {
   assertAwaited,
   IN_FLIGHT,
@@ -52,7 +54,8 @@ import {
   saveRepairs,
   type StoredRow,
 } from './repair-store.ts'
-import { hasRunEnded, planRepair } from './repair.ts'
+import type { RunTree } from './repair-tree.ts'
+import { assertStepsExist, hasRunEnded, planRepair } from './repair.ts'
 import { type Entry, mayHaveEffect } from './states.ts'
 import { selectArchive } from './store.ts'
 import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
@@ -298,7 +301,7 @@ async function changeRun<T>(
       return result
     } catch (error) {
       throw error instanceof RepairRefused
-        ? refuse(run, error.message, error.fix, error.risk)
+        ? refuse(run, error.message, error.fix, error.risks)
         : error
     }
   })
@@ -316,7 +319,7 @@ export type OperatorCancelResult =
   | 'failed'
 
 /**
- * Cancels a run and its descendants. For a run that has already failed, that only keeps it out of repairs by filter.
+ * Cancels a run and its descendants. For a run that has already failed, that only gives a later repair the risk `canceled`.
  *
  * @throws HF_USAGE if it has completed or was abandoned.
  */
@@ -404,13 +407,31 @@ export function eraseEarlyEvents(store: Store, { name, id }: RunName): Promise<b
 
 interface PreviewOptions {
   readonly isDryRun?: boolean
-  /** Adds `revision` and `unknownSteps` to the report. */
+  /** Adds `revision` and `risks` to the report of a dry run, which those risks then do not refuse. */
   readonly isPreview?: boolean
   /** That of the preview which the operator has confirmed. */
   readonly revision?: string | undefined
 }
 
-const INTERRUPTED = ['interrupted'] as const
+/** Plans a repair as if every risk that it meets were allowed, and returns those that are not. */
+function planAllowing(
+  tree: RunTree,
+  request: RepairRequest,
+  risks: readonly FoundRisk[] = [],
+): ReturnType<typeof planRepair> & { readonly risks: readonly FoundRisk[] } {
+  const allow = [...(request.allow ?? []), ...risks.map(({ risk }) => risk)]
+  let more: readonly FoundRisk[]
+  try {
+    const plan = planRepair(tree, { ...request, allow })
+    more = findUnnamed(plan.repairs[0].risks, allow)
+    if (more.length === 0) return { ...plan, risks }
+  } catch (error) {
+    if (!(error instanceof RepairRefused) || error.risks.length === 0) throw error
+    more = error.risks
+  }
+  // A risk that is allowed can bring in a child that was left out.
+  return planAllowing(tree, request, [...risks, ...more])
+}
 
 /**
  * Continues a run that is failing, stuck or has ended, by the rules of `repair.ts`. A dry run only returns the report.
@@ -419,14 +440,11 @@ const INTERRUPTED = ['interrupted'] as const
  */
 export function retryRun(
   store: Store,
-  run: RunTarget & RepairOptions & PreviewOptions,
+  run: RunTarget & RunRepairOptions & PreviewOptions,
   operator?: Operator,
 ): Promise<RepairReport> {
   const { repeat = [], isDryRun = false, filter, revision } = run
   const changed = (): HoldfastError => refuse(run, HAS_CHANGED, 'Preview the repair again.')
-  // As with jobs, a filter that selects interrupted work by its error means to repeat it.
-  const isRepeated = [filter?.error, filter?.errorCode].includes('HF_OUTCOME_UNKNOWN')
-  const request = { ...run, allow: [...(run.allow ?? []), ...(isRepeated ? INTERRUPTED : [])] }
   return changeRun<RepairReport>(store, run, operator, {
     lockChildren: async (query, row) =>
       lockLevels(query, (await readTree(query, row, { repeat, locks: false })).levels),
@@ -437,16 +455,12 @@ export function retryRun(
       if (hasRunEnded(row)) await assertAwaited(query, row)
       else if (row.isHeld) throw refuse(run, IN_FLIGHT, IN_FLIGHT_FIX)
       const { tree } = await readTree(query, row, { repeat, locks: true })
-      const { repairs, report } = planRepair(tree, {
-        ...request,
-        isBulk: run.filter !== undefined,
-        nowMs: row.nowMs,
-      })
+      const { repairs, report, risks } = planAllowing(tree, { ...run, nowMs: row.nowMs })
+      // A name that is meant for many runs need not occur in each of them.
+      if (filter === undefined) assertStepsExist(repairs, repeat)
       if (revision !== undefined && revision !== revisionOf(repairs)) throw changed()
-      const preview = run.isPreview === true && {
-        revision: revisionOf(repairs),
-        unknownSteps: listUnknownSteps(repairs),
-      }
+      const preview = isDryRun && run.isPreview === true && { revision: revisionOf(repairs), risks }
+      if (risks.length > 0 && !preview) throw RepairRefused.because(risks)
       const isIdle = report.steps.length === 0 && !['failed', 'compensated'].includes(row.status)
       if (isIdle && !row.isStuck)
         throw refuse(
@@ -455,13 +469,14 @@ export function retryRun(
           'Run `holdfast workflows show` to see what it waits for. Retry an unfinished child by its own ID.',
         )
       if (!isDryRun) await saveRepairs(query, repairs, row.nowMs)
-      const notes = [...report.notes]
+      const accepted = preview ? [] : repairs[0].risks
+      const notes = [...accepted.map(({ problem }) => `It ${problem}.`), ...report.notes]
       if (isIdle) notes.push('It becomes stuck again unless the cause has been removed.')
       if (row.eventTypes.length > 0)
         notes.push(`It holds events that no wait has taken: ${row.eventTypes.join(', ')}.`)
       return [
         { ...report, ...preview, notes },
-        isDryRun ? undefined : describeAction(request, report),
+        isDryRun ? undefined : describeAction(run, report),
       ]
     },
   })
@@ -469,13 +484,13 @@ export function retryRun(
 
 /** Describes a repair for the audit log. It names no result, because a read-only token can read that log. */
 function describeAction(
-  { assumption, isRestart, repeat = [], allow = [] }: RepairOptions,
+  { assumption, repeat = [], allow = [] }: RunRepairOptions,
   { steps }: RepairReport,
 ): string {
   const step = steps.find(({ change }) => change === assumption?.outcome)
   const subject = `${step?.isCompensation ? 'the compensation of ' : ''}'${step?.name}'`
   const parts = [
-    isRestart ? 'restart' : step === undefined && 'retry',
+    step === undefined && 'retry',
     step &&
       (step.change === 'corrected'
         ? `correct the result of ${subject}`
@@ -500,24 +515,24 @@ export function isRefusal(error: unknown): error is HoldfastError {
 }
 
 /** Returns what an operator can allow to overrule a refusal that this process has thrown. */
-export function riskOf(refusal: HoldfastError): Risk | undefined {
-  return refusal instanceof RunRefused ? refusal.risk : undefined
+export function risksOf(refusal: HoldfastError): readonly FoundRisk[] {
+  return refusal instanceof RunRefused ? refusal.risks : []
 }
 
 /** The refusal of one run. */
 class RunRefused extends HoldfastError {
-  readonly risk: Risk | undefined
+  readonly risks: readonly FoundRisk[]
 
-  constructor(detail: string, fix: string, risk: Risk | undefined) {
+  constructor(detail: string, fix: string, risks: readonly FoundRisk[]) {
     super('HF_USAGE', { detail, fix })
-    this.risk = risk
+    this.risks = risks
   }
 }
 
-function refuse({ name, id }: RunName, problem: string, fix: string, risk?: Risk): HoldfastError {
+function refuse({ name, id }: RunName, problem: string, fix: string, risks: readonly FoundRisk[] = []): HoldfastError {
   return new RunRefused(
     `the run of '${name}' with the ID '${toStoredText(id)}' ${problem}`,
     fix,
-    risk,
+    risks,
   )
 }

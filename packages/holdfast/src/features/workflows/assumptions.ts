@@ -1,7 +1,7 @@
 /**
  * Records in a journal what an operator has established about a step, without running the step. It does no I/O.
  */
-import type { Journal } from './journal.ts'
+import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
 import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
 import { type Entry, hasEnded, taskOf } from './states.ts'
@@ -23,10 +23,10 @@ export function assumeOutcome(
   journal: Journal,
   entry: Entry,
   { outcome, result }: Assumption,
-  { nowMs, isBulk }: RepairRequest,
+  { nowMs }: RepairRequest,
 ): void {
   const { name, undo, kind, children } = entry
-  const isBackward = undo !== undefined || journal.failure !== undefined
+  const isBackward = undo !== undefined || name === ON_COMPENSATED
   const ended = { setback: undefined, endedAtMs: nowMs, isAssumed: true }
   if (isTimerEntry(entry))
     throw new RepairRefused(`waits in step '${name}'`, 'Send it an event, or wait for its timeout.')
@@ -41,13 +41,8 @@ export function assumeOutcome(
     return
   }
   if (isBackward) throw new RepairRefused('is already being compensated', BY_HAND)
-  if (children?.pivot !== undefined && (isBulk || kind === 'fanOut'))
+  if (children?.pivot !== undefined && kind === 'fanOut')
     throw new RepairRefused(`has children in step '${name}' that have passed a pivot`, BY_HAND)
-  if (isBulk && hasRunUnrecorded(entry))
-    throw new RepairRefused(
-      `has run step '${name}'`,
-      'Use `--assume succeeded`, or pass the ID of the run.',
-    )
   const failure = {
     reason: 'failed',
     step: name,
@@ -75,7 +70,7 @@ export function assertNoPivotFollows(entry: Entry, standing: readonly Entry[]): 
   if (pivot !== undefined)
     throw new RepairRefused(
       `may have used the result of '${entry.name}' in step '${pivot.name}', which cannot be taken back`,
-      'Settle the remaining steps with `--assume`. If no pivot has taken effect, cancel the run and restart it.',
+      'Settle the remaining steps with `--assume`. If no pivot has taken effect, cancel the run and retry it.',
     )
 }
 
@@ -89,7 +84,6 @@ export function correctResult(
   journal: Journal,
   standing: readonly Entry[],
   { step: name = '', result = '' }: Assumption,
-  { allow = [] }: RepairRequest,
 ): string {
   const entry = journal.get(name)
   if (entry?.step.state !== 'succeeded' || isTimerEntry(entry))
@@ -98,13 +92,6 @@ export function correctResult(
       'Run `holdfast workflows show` to see its steps.',
     )
   assertNoPivotFollows(entry, standing)
-  const user = standing.find((each) => follows(each, entry) && each.step.state === 'succeeded')
-  if (user !== undefined && !allow.includes('used-result'))
-    throw new RepairRefused(
-      `may have used the result of '${name}' in step '${user.name}', which does not run again`,
-      'If that step is right as it is, pass `--allow used-result`.',
-      { risk: 'used-result' },
-    )
   for (const each of journal.entries)
     if (each.delivery.state === 'pending' && each.step.effect === 'none' && follows(each, entry))
       journal.set(each, { delivery: { state: 'detached' } })

@@ -12,6 +12,7 @@ import {
   type Entry,
   hasEnded,
   isUnknownPivot,
+  isUnsettled,
   needsOutcome,
   type Phase,
   type Setback,
@@ -145,6 +146,7 @@ export class Journal {
 
   #isNeeded(entry: Entry): boolean {
     if (entry.undo !== undefined) return !hasEnded(entry.undo)
+    if (isUnsettled(entry)) return this.#phase.state !== 'ended'
     return needsOutcome(entry) && (this.failure === undefined || entry.name === ON_COMPENSATED)
   }
 

@@ -7,6 +7,7 @@
  *       have taken effect, waits for an operator instead when its retries have run out.
  *   O3. A mistake in a step waits for an operator, because a retry could repeat its effect.
  *   O4. With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's function or its compensation again.
+ *       Only `fail` and `abort` fail such a step. After any other error, it waits for an operator.
  */
 import { assert, type Code, isHoldfastError } from '../../base/errors/index.ts'
 import { toStoredText } from '../../execution/background/index.ts'
@@ -18,7 +19,7 @@ import {
   type ErrorClass,
   errorCodeOf,
   LEASE_EXPIRED,
-  parkInterrupted,
+  parkUnknown,
   RetryRequest,
   toAttemptRecord,
 } from '../../execution/work/index.ts'
@@ -175,7 +176,7 @@ export function recordInterruptions(
       record,
     )
     if (startsOnlyOnce(entry))
-      halt(journal, entry, nowMs, parkInterrupted(code).error, 'HF_OUTCOME_UNKNOWN')
+      halt(journal, entry, nowMs, parkUnknown(code).error, 'HF_OUTCOME_UNKNOWN')
     else journal.move(entry, { state: 'ready' })
   }
 }
@@ -339,11 +340,9 @@ function recordError(
   const isIrreversible = entry.isPivot
     ? entry.step.effect === 'possible'
     : entry.children?.pivot !== undefined
-  // A pivot that throws may have taken effect. With one attempt, its retry is as unsafe as after an interruption.
-  const isUnsafe = !mayRetry && startsOnlyOnce(entry) && isIrreversible
   const setback: Setback = {
-    error: isUnsafe ? parkInterrupted(error).error : error,
-    code: isUnsafe ? 'HF_OUTCOME_UNKNOWN' : code,
+    error,
+    code,
     failures: count,
     sinceMs,
     retriedMs: next.retriedMs === undefined ? retriedMs : next.retriedMs + inMs,

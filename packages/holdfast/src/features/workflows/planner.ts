@@ -20,6 +20,7 @@
  *   P8. Neither a timeout nor a later event overtakes an event that cannot be read or matched (`pending-events.ts`).
  *   P9. When the function has ended, the run finishes its open steps, except those that have lost (`losers.ts`).
  *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
+ *   P11. Nothing is compensated while an operator has to find out whether a step has taken effect.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../base/errors/index.ts'
@@ -40,6 +41,7 @@ import {
   hasEnded,
   isInFlight,
   isUnknownPivot,
+  isUnsettled,
   mayHaveEffect,
   needsOutcome,
   NEW_TASK,
@@ -748,6 +750,7 @@ class Planner {
     this.#wakeAtMs = Infinity
     this.hasDueWork = false
     if (entries.some(isInFlight)) return undefined
+    if (entries.some(isUnsettled)) return this.#parkForOperator()
     const [last] = entries
       .filter((each) => this.#attempts.needsUndo(each))
       .toSorted((one, other) => other.position - one.position)

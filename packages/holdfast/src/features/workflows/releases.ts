@@ -26,7 +26,7 @@ import {
   WORKFLOW_JOB_PREFIX,
 } from '../../model/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES, listOtherProgramsNames } from '../jobs/index.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
 import { type PendingEvent, pendingEventsSql } from './pending-events.ts'
@@ -56,8 +56,6 @@ export interface ReleaseCheck {
   readonly unfit: readonly UnfitRun[]
   /** The steps, as `workflow.step`, of which a run holds a result that no schema describes (V4). */
   readonly uncheckedSteps: readonly string[]
-  /** The stored workflows that were not checked, because another live program declares them. */
-  readonly otherWorkflows: readonly string[]
 }
 
 interface Key {
@@ -161,17 +159,6 @@ const SELECT_WORKFLOW_NAMES = `
   from (${selectStoredNames('job')}) as stored
   where starts_with(name, '${WORKFLOW_JOB_PREFIX}')`
 
-/** Returns the job names of the stored workflows that `service` lacks, by whether another live program has them. */
-async function findUndeclared(
-  database: Database,
-  service: Service,
-): Promise<{ readonly removed?: string[]; readonly others?: string[] }> {
-  const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)
-  const others = await listOtherProgramsNames(database, service)
-  const names = rows.map(({ name }) => name).filter((name) => declaredVersion(service, name) === 0)
-  return Object.groupBy(names, (name) => (others.includes(name) ? 'others' : 'removed'))
-}
-
 /** Returns 0 if the service does not declare the name. */
 function declaredVersion({ jobs }: Service, jobName: string): number {
   return jobs.find(({ name }) => name === jobName)?.version ?? 0
@@ -258,19 +245,24 @@ function toUnfitRun(
 }
 
 /**
- * Replays all unfinished runs of one database, including those of removed workflows and newer versions.
+ * Replays all unfinished runs of one database, including those of newer versions. A run of a workflow that the
+ * service lacks never fits, unless `others` has its stored name because it belongs to another program.
  *
  * @throws HF_DB_*
  */
-export async function checkRuns(database: Database, service: Service): Promise<ReleaseCheck> {
+export async function checkRuns(database: Database, service: Service, others: readonly string[]): Promise<ReleaseCheck> {
   const checker = new Checker(database, service, { isSample: false })
   const result = { checked: 0, unfitCount: 0, parkedCount: 0, unfit: new Array<UnfitRun>() }
-  const { removed = [], others = [] } = await findUndeclared(database, service)
-  for (const name of [...service.workflows.map(({ job }) => job.name), ...removed]) {
+  const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)
+  for (const { name } of rows) {
+    const isMissing = declaredVersion(service, name) === 0
+    if (isMissing && others.includes(name.slice(WORKFLOW_JOB_PREFIX.length))) continue
     let last: Key | undefined = { tenant: '', id: '0'.repeat(32) }
     while (last !== undefined) {
       const keys: Key[] = await checker.query(SELECT_PAGE, name, last.tenant, last.id)
-      for await (const verdict of checker.replayTrees(name, keys)) {
+      for await (const found of checker.replayTrees(name, keys)) {
+        // A new name would start the same work again, even beside a run that is parked.
+        const verdict = { ...found, isParked: found.isParked && !isMissing }
         result.checked += 1
         const counter = verdict.isParked ? 'parkedCount' : 'unfitCount'
         if (isUnfit(verdict) && (result[counter] += 1) <= LISTED_MAX)
@@ -279,8 +271,7 @@ export async function checkRuns(database: Database, service: Service): Promise<R
       last = keys.at(-1)
     }
   }
-  const otherWorkflows = others.map((name) => name.slice(WORKFLOW_JOB_PREFIX.length))
-  return { ...result, uncheckedSteps: [...checker.uncheckedSteps], otherWorkflows }
+  return { ...result, uncheckedSteps: [...checker.uncheckedSteps] }
 }
 
 async function findProblem(
@@ -292,7 +283,10 @@ async function findProblem(
 ): Promise<string | undefined> {
   const workflow = service.workflows.find((each) => each.storedName === name)
   if (workflow === undefined)
-    return `The workflow is not in the service's \`workflows\`. If you have renamed it, add \`storedName: '${name}'\``
+    return (
+      `The workflow is not in this code's \`workflows\`. If you have renamed it, add \`storedName: '${name}'\`. ` +
+      `If another program runs it, pass \`--other ${name}\``
+    )
   const replay = await Replay.of(
     { ...run, service, workflow, principal: run.principal ?? undefined },
     journal,

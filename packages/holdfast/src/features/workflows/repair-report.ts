@@ -1,7 +1,7 @@
 /**
  * What a repair does, as the command line and the console show it before and after they apply it.
  */
-import type { Risk } from './repair-request.ts'
+import type { FoundRisk } from '../jobs/index.ts'
 
 const CHANGES = {
   retried: 'runs again with the same idempotency key',
@@ -36,10 +36,8 @@ export interface RepairReport {
   readonly notes: readonly string[]
   /** After a preview. A repair that passes it is refused unless it does the same to the same state. */
   readonly revision?: string
-  /** After a preview, the steps with `maxAttempts: 1` that run again although they may have taken effect. */
-  readonly unknownSteps?: readonly string[]
-  /** After a dry run with `listRisks`, the further values of `allow` without which the repair is refused. */
-  readonly risks?: readonly { readonly risk: Risk; readonly problem: string }[]
+  /** After a preview, the risks that `allow` does not name yet. The report assumes that it will. */
+  readonly risks?: readonly FoundRisk[]
 }
 
 /** Returns a report as lines of text, which are not escaped. */

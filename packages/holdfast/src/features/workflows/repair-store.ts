@@ -13,6 +13,7 @@ import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
 import {
   CHILD_STATE_SQL,
   CHILD_STATES,
+  JOB_RISKS_SQL,
   type JobParent,
   RETRIED_CONTEXT_SQL,
   REVISION_SQL,
@@ -57,6 +58,8 @@ export const ROW_COLUMNS: string = `json_build_array(name, tenant, id) as key,
   is_canceled as "isCanceled",
   started_at is not null as "hasStarted",
   cancel_reason as "cancelReason",
+  wakes > 0 and exists (select from hf.workflow_event where run = job.id) as "hasEvents",
+  case when run_id is null then ${JOB_RISKS_SQL} end as risks,
   parent,
   case when run_id is not null then checkpoint::text end as checkpoint,
   ${selectArchive('job.id')} as archive,
@@ -231,7 +234,7 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
     if (!isWaiting)
       throw new RepairRefused(
         `${subject}, which does not wait for it now`,
-        `Repair it through that run: \`holdfast workflows restart ${row.name} ${row.id}${repeat}\`.`,
+        `Repair it through that run: \`holdfast workflows retry ${row.name} ${row.id}${repeat}\`.`,
       )
     if (row.isHeld && link === run.parent)
       throw new RepairRefused(`${subject}, which ${IN_FLIGHT}`, IN_FLIGHT_FIX)

@@ -5,6 +5,7 @@
  * step, so any step beside or after a failure is taken for a possible fallback.
  */
 import type { WorkflowStatus } from '../../model/index.ts'
+import type { FoundRisk } from '../jobs/index.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Entry, hasEnded, mayHaveEffect } from './states.ts'
 
@@ -17,6 +18,8 @@ export interface RunTree {
   readonly revision: string
   readonly status: WorkflowStatus
   readonly cancelReason: string | null
+  /** True if it holds an event that no wait has taken. */
+  readonly hasEvents: boolean
   readonly journal: Journal
   /** By the key of their step. A step that the repair cannot reopen may be missing. */
   readonly children: ReadonlyMap<string, StepChildren>
@@ -35,6 +38,7 @@ export interface StepChildren {
 export interface EndedJob extends Pick<RunTree, 'name' | 'id' | 'key' | 'revision'> {
   readonly isCanceled: boolean
   readonly hasStarted: boolean
+  readonly risks: readonly FoundRisk[]
 }
 
 /** True for a sleep or a wait. */

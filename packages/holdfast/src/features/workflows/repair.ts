@@ -1,17 +1,18 @@
 /**
- * Decides what `retry` and `restart` do with a run and its descendants (ADR 0116). It takes their journals, and returns
+ * Decides what a repair does with a run and its descendants (ADR 0116, ADR 0135). It takes their journals, and returns
  * new ones and a report. It does no I/O, and runs no code of the workflow.
  *
  * Invariants:
  *   F1. A step gets a new idempotency key only if it was undone or declined, or if the operator repeats its outcome.
  *   F2. A step that has succeeded and was not undone runs again only if the operator names it.
  *   F3. A failure that the function has handled stays in place if an effect that stands may have replaced it.
- *   F4. Work that its key does not protect runs again only if the operator names the run, the step or the risk.
- *   F5. Descendants follow the same rules. The operator has not looked at them, so they count as selected by a filter.
+ *   F4. A repair is refused unless `allow` names each of its risks. It does not matter how the run was selected.
+ *   F5. Descendants follow the same rules, and their risks are those of their parent.
  *   F6. A repaired run starts no new step in place of one whose effect stands, even if a release has renamed that one.
  */
 import { assert } from '../../base/errors/index.ts'
-import { stepGroupOf } from '../../model/index.ts'
+import { type Risk, stepGroupOf } from '../../model/index.ts'
+import { findUnnamed, type FoundRisk } from '../jobs/index.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,
@@ -20,7 +21,7 @@ import {
 } from './assumptions.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import type { RepairedStep, RepairReport } from './repair-report.ts'
-import { type Assumption, RepairRefused, type RepairRequest, type Risk } from './repair-request.ts'
+import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
 import {
   type EndedJob,
   findStanding,
@@ -39,6 +40,7 @@ import {
   type Entry,
   hasEnded,
   isUnknownPivot,
+  isUnsettled,
   NEW_TASK,
   savedOutputOf,
   taskOf,
@@ -53,6 +55,10 @@ export interface RunRepair {
   readonly journal: Journal
   readonly steps: RepairedStep[]
   readonly notes: string[]
+  /** Its own risks and those of its descendants, whether or not they are allowed. */
+  readonly risks: FoundRisk[]
+  /** The steps whose effects stay as they are, although the results before them may change. */
+  readonly kept: Entry[]
   /** The keys of the steps that look at their children again, and those children that run again. */
   readonly stepKeys: string[]
   readonly runs: RunRepair[]
@@ -67,29 +73,24 @@ interface Ancestry {
 
 const CHILDREN_LISTED = 20
 const NOTES_MAX = 100
+const PROBLEMS_PER_RISK_MAX = 3
 
 /** The retention of the key of a pivot that version 0.2 has sent. */
 const KEY_RETENTION_MS = 24 * 3_600_000
 
 const SEE_STEPS = 'Run `holdfast workflows show` to see its steps.'
-const USE_RESTART = 'Use `holdfast workflows restart`, which first shows what would run.'
 
-/** Returns the repair of a run, followed by those of its descendants. @throws RepairRefused */
+/**
+ * Returns the repair of a run, followed by those of its descendants. The caller applies F4.
+ *
+ * @throws RepairRefused if no risk explains why the run cannot continue.
+ */
 export function planRepair(
   run: RunTree,
   request: RepairRequest,
 ): { readonly repairs: readonly [RunRepair, ...RunRepair[]]; readonly report: RepairReport } {
   const root = new RepairPlanner(run, request, undefined).plan()
   const below = descendantsOf(root)
-  const names = new Set([
-    ...run.journal.entries.map(({ name }) => name),
-    ...below.flatMap((each) => each.steps.map(({ name }) => `${each.run.name}/${name}`)),
-  ])
-  const unknown = request.repeat?.find(
-    (name) => !names.has(name) && ![...names].map(stepGroupOf).includes(name),
-  )
-  if (unknown !== undefined && !request.isBulk)
-    throw new RepairRefused(`has no step '${unknown}'`, SEE_STEPS)
   const children = below
     .slice(0, CHILDREN_LISTED)
     .map(({ run: { name, id }, steps }) => ({ name, id, steps }))
@@ -101,6 +102,17 @@ export function planRepair(
   if (notes.length > NOTES_MAX)
     notes.splice(NOTES_MAX, Infinity, `${notes.length - NOTES_MAX} more notes are not shown.`)
   return { repairs: [root, ...below], report: { steps: root.steps, children, notes } }
+}
+
+/** Throws if `repeat` has a name that selects nothing, which is probably a typing error. @throws RepairRefused */
+export function assertStepsExist([root, ...below]: readonly [RunRepair, ...RunRepair[]], repeat: readonly string[]): void {
+  const names = [
+    ...root.run.journal.entries.map(({ name }) => name),
+    ...below.flatMap((each) => each.steps.map(({ name }) => `${each.run.name}/${name}`)),
+  ]
+  const known = new Set([...names, ...names.map(stepGroupOf)])
+  const unknown = repeat.find((name) => !known.has(name))
+  if (unknown !== undefined) throw new RepairRefused(`has no step '${unknown}'`, SEE_STEPS)
 }
 
 /** True unless a run is in progress. */
@@ -116,6 +128,18 @@ function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
   return failure?.reason === 'canceled' && failure.message.startsWith(CANCELED_BY_PARENT)
 }
 
+/** Returns the risk of a step that has gone on from an outcome which is about to change. */
+function riskOfFollower(entry: Entry): Risk {
+  return hasPivot(entry) ? 'duplicate' : 'handled'
+}
+
+/** True for a step that has thrown in its only attempt, which version 0.3 has stored as an ordinary failure. */
+function hasThrownOnce({ kind, step }: Entry): boolean {
+  const { failures, code = 'HF_FAIL_REQUESTED', retryAtMs } = step.setback ?? {}
+  const isAnswer = code === 'HF_FAIL_REQUESTED' || code === 'HF_RETRY_REQUESTED'
+  return kind === 'step' && failures === 1 && retryAtMs === undefined && !isAnswer
+}
+
 /** Plans one run. Every decision reads the journal as it was, and every change goes to a copy. */
 class RepairPlanner {
   readonly #run: RunTree
@@ -126,8 +150,6 @@ class RepairPlanner {
   readonly #standing: readonly Entry[]
   /** True if the run has ended with a failure. */
   readonly #hasFailed: boolean
-  /** True if the operator has given the ID of this run. */
-  readonly #isNamed: boolean
 
   constructor(run: RunTree, request: RepairRequest, ancestry: Ancestry | undefined) {
     this.#run = run
@@ -138,6 +160,8 @@ class RepairPlanner {
       journal: run.journal.copy(),
       steps: [],
       notes: [],
+      risks: [],
+      kept: [],
       stepKeys: [],
       runs: [],
       jobs: [],
@@ -147,7 +171,6 @@ class RepairPlanner {
       .filter(({ kind, name }) => kind !== 'since' && !(this.#hasFailed && name === ON_COMPENSATED))
       .toSorted((one, other) => one.position - other.position)
     this.#standing = findStanding(run)
-    this.#isNamed = ancestry === undefined && !request.isBulk
   }
 
   plan(): RunRepair {
@@ -160,7 +183,7 @@ class RepairPlanner {
     const isCorrection = assumption?.outcome === 'corrected'
     if (isCorrection)
       notes.push(
-        `The old result was ${correctResult(journal, this.#standing, assumption, this.#request) || 'undefined'}.`,
+        `The old result was ${correctResult(journal, this.#standing, assumption) || 'undefined'}.`,
       )
     const selected = this.#select()
     const assumed = assumption && this.#findAssumed(assumption, selected)
@@ -176,50 +199,38 @@ class RepairPlanner {
       else if (reopened.includes(entry)) this.#reopen(entry)
       else if (journal.isRewound || this.#hasFailed) this.#keep(entry)
     }
+    this.#checkUsedResults(reopened, isCorrection ? assumed : undefined)
     return this.#repair
   }
 
   #checkRun(): void {
-    const { status, cancelReason, journal } = this.#run
-    const { isRestart, repeat = [], assumption } = this.#request
+    const { status, cancelReason, hasEvents, journal } = this.#run
+    const { repeat = [], assumption } = this.#request
     if (status === 'abandoned')
       throw new RepairRefused('has already ended as abandoned', 'Settle it by hand.')
-    if (status === 'completed' && (!isRestart || repeat.length === 0))
+    if (status === 'completed' && repeat.length === 0)
       throw new RepairRefused(
         'has already ended as completed',
-        'To run a step or its failed children again, use `holdfast workflows restart --repeat <step>`.',
+        'To run a step or its failed children again, pass `--repeat <step>`.',
       )
     // A cancellation that waits for an outcome stays in force, so recording that outcome does not overrule it.
     const goesForward = hasRunEnded(this.#run) || (status === 'running' && assumption === undefined)
-    if (goesForward && cancelReason?.startsWith(CANCELED_BY_PARENT) === false)
-      this.#accept('canceled', `was canceled (${cancelReason})`)
+    const wasTooLate = journal.phase.state === 'committed'
+    if (goesForward && !wasTooLate && cancelReason?.startsWith(CANCELED_BY_PARENT) === false)
+      this.#addRisk('canceled', `was canceled (${cancelReason})`)
     if (!this.#hasFailed) return
     if (journal.failure?.reason === 'aborted')
-      this.#accept('aborted', `was aborted (${journal.failure.code})`)
-    const hasCleanedUp = hasEnded(journal.get(ON_COMPENSATED)?.step)
-    if (
-      !isRestart &&
-      (hasCleanedUp || this.#entries.some((each) => !each.children && wasUndone(each)))
-    )
-      throw new RepairRefused('has already ended, and was compensated', USE_RESTART, {
-        stopsParent: true,
-      })
-    if (!hasCleanedUp) return
-    const problem =
-      'has run `onCompensated`, so the application or a user may have acted on its failure'
-    if (!this.#request.allow?.includes('cleanup'))
-      throw new RepairRefused(problem, 'Check that, and confirm it with `--allow cleanup`.', {
-        risk: 'cleanup',
-        stopsParent: true,
-      })
-    this.#repair.notes.push(`It ${problem}.`)
+      this.#addRisk('canceled', `was aborted (${journal.failure.code})`)
+    if (hasEnded(journal.get(ON_COMPENSATED)?.step))
+      this.#addRisk('handled', 'has committed its `onCompensated`')
+    if (hasEvents)
+      this.#addRisk('handled', 'holds an event whose sender may have been told that it came too late')
   }
 
-  /** Throws unless the operator has named this run or the risk. */
-  #accept(risk: Risk, problem: string): void {
-    if (!this.#isNamed && !this.#request.allow?.includes(risk))
-      throw new RepairRefused(problem, `To continue it anyway, pass \`--allow ${risk}\`.`, { risk })
-    this.#repair.notes.push(`It ${problem}.`)
+  #addRisk(risk: Risk, problem: string): void {
+    const { risks } = this.#repair
+    if (risks.filter((each) => each.risk === risk).length < PROBLEMS_PER_RISK_MAX)
+      risks.push({ risk, problem })
   }
 
   /** Returns the name that `--repeat` has for a step. */
@@ -300,31 +311,42 @@ class RepairPlanner {
   /** True if the operator has named a step whose outcome would otherwise be kept. */
   #mayRepeat(entry: Entry): boolean {
     if (!this.#isRepeated(entry) || !hasEnded(entry.step)) return false
-    const hasSucceeded = entry.step.state === 'succeeded'
-    const { isRestart, allow = [] } = this.#request
-    if (this.#isNamed && !isRestart && hasSucceeded)
-      throw new RepairRefused(`has completed step '${entry.name}'`, USE_RESTART)
-    // The name is meant for the runs in which the step is missing, and not for those that have paid in some way.
-    const hasPaid = hasSucceeded
-      ? entry.isPivot
-      : !allow.includes('used-result') && this.#standing.some((each) => mayReplace(each, entry))
-    if (!this.#isNamed && (hasPaid || !isRestart)) return false
-    // The same command may have sent it a moment ago, when its outcome was unknown.
-    if (hasSucceeded && entry.isPivot && !allow.includes('paid'))
-      throw new RepairRefused(
-        `has completed the pivot '${entry.name}'`,
-        'To make it take effect a second time, pass `--allow paid`.',
-        { risk: 'paid' },
-      )
-    if (hasSucceeded && entry.children === undefined) assertNoPivotFollows(entry, this.#standing)
-    const pivot = this.#standing.find((each) => hasPivot(each) && follows(each, entry))
-    if (pivot !== undefined && !allow.includes('used-result'))
-      throw new RepairRefused(
-        `may have made up for the outcome of '${entry.name}' in step '${pivot.name}', which cannot be taken back`,
-        'If both steps should take effect, pass `--allow used-result`.',
-        { risk: 'used-result' },
+    if (entry.step.state === 'succeeded' && entry.children === undefined) {
+      assertNoPivotFollows(entry, this.#standing)
+      if (this.#standing.includes(entry))
+        this.#addRisk('duplicate', `has completed step '${entry.name}'`)
+    }
+    const followers = this.#standing.filter((each) =>
+      entry.step.state === 'failed' ? mayReplace(each, entry) : follows(each, entry),
+    )
+    const follower = followers.find(hasPivot) ?? followers[0]
+    if (follower !== undefined)
+      this.#addRisk(
+        riskOfFollower(follower),
+        `may have acted on the outcome of '${entry.name}' in step '${follower.name}'`,
       )
     return true
+  }
+
+  /** Finds the effects that stay as they are, although they may depend on a result that the repair replaces. */
+  #checkUsedResults(reopened: readonly Entry[], corrected: Entry | undefined): void {
+    const { kept } = this.#repair
+    kept.push(...this.#standing.filter((each) => this.#keepsInput(each, reopened)))
+    const replaced = reopened.filter((each) => savedOutputOf(each) && !this.#isUndoing(each))
+    for (const entry of corrected === undefined ? replaced : [corrected, ...replaced]) {
+      const user = kept.find((each) => follows(each, entry))
+      if (user !== undefined && !this.#isRepeated(entry))
+        this.#addRisk(
+          'handled',
+          `may have used the result of '${entry.name}' in step '${user.name}', which does not get the new one`,
+        )
+    }
+  }
+
+  /** True if a step does not run again, or sends the input of its first attempt again. */
+  #keepsInput(entry: Entry, reopened: readonly Entry[]): boolean {
+    if (entry.children !== undefined || !reopened.includes(entry)) return !reopened.includes(entry)
+    return entry.kind === 'call' && this.#current(entry).generation === entry.generation
   }
 
   #findAssumed({ step, outcome }: Assumption, selected: readonly Entry[]): Entry {
@@ -364,7 +386,7 @@ class RepairPlanner {
     if (!hasRunEnded(this.#run) && (open !== undefined || journal.failure !== undefined))
       throw new RepairRefused(
         `cannot go back to step '${first.name}' while later steps may have to be finished or undone`,
-        'Let the run end, or cancel it. Then restart it.',
+        'Let the run end, or cancel it. Then retry it.',
       )
     journal.rewind(first)
   }
@@ -409,6 +431,10 @@ class RepairPlanner {
     this.#report(entry, assumption.outcome)
     if (assumption.outcome === 'corrected') return
     if (this.#hasFailed) this.#checkHandlers(entry)
+    if (wasUndone(entry)) this.#addRisk('compensated', `has undone step '${entry.name}'`)
+    const hasRun = hasRunUnrecorded(entry) || entry.children?.pivot !== undefined
+    if (assumption.outcome === 'failed' && hasRun)
+      this.#addRisk('duplicate', `has had an effect in step '${entry.name}', which its function may now replace`)
     const open = hasEnded(taskOf(entry)) ? this.#renew(entry) : this.#current(entry)
     assumeOutcome(journal, open, assumption, this.#request)
     if (entry.children !== undefined)
@@ -425,12 +451,19 @@ class RepairPlanner {
       // A compensation that the callee declares has no input, and finds its call by the key.
       return this.#retry(entry, task.effect === 'refused' && task.input !== undefined)
     }
+    const isGivenUp = this.#run.status === 'compensating' || entry.delivery.state === 'dropped'
+    if (isUnsettled(entry) && isGivenUp && !hasRunEnded(this.#run))
+      throw new RepairRefused(
+        `no longer needs step '${entry.name}', which may have taken effect`,
+        'Find out whether it has, and record that with `--assume`.',
+      )
     if (this.#isCause(entry)) this.#checkHandlers(entry)
     // A step that has merely failed to look at its children has not judged them yet.
     const isLooking =
       step.state === 'retrying' && !hasRunEnded(this.#run) && !this.#isRepeated(entry)
     if (children !== undefined)
       return isLooking ? this.#retry(entry, false) : this.#reopenChildren(entry, children)
+    if (wasUndone(entry)) this.#addRisk('compensated', `has undone step '${entry.name}'`)
     // An ordinary step may have had a part of its effect before `fail`, so only the operator can give it a new key.
     const isNamedFailure = step.setback?.code === 'HF_FAIL_REQUESTED' && this.#isRepeated(entry)
     const isNew =
@@ -457,7 +490,7 @@ class RepairPlanner {
     })
   }
 
-  /** Makes a step or its compensation due now, and gives it all of its attempts again (F4). */
+  /** Makes a step or its compensation due now, and gives it all of its attempts again. */
   #retry(entry: Entry, needsNewKey: boolean): void {
     const { nowMs } = this.#request
     const { name, kind, isPivot, step } = entry
@@ -467,17 +500,11 @@ class RepairPlanner {
     const isUnknown = setback?.code === 'HF_OUTCOME_UNKNOWN'
     const isExpired = (effect === 'possible' || isUnknown) && expiresAtMs <= nowMs
     if (isExpired)
-      this.#assertRepeated(
-        entry,
-        `has sent step '${name}' with an idempotency key that may have expired`,
-      )
-    else if (isUnknown && !this.#isRepeated(entry))
-      this.#accept(
-        'interrupted',
-        `has step '${name}' with \`maxAttempts: 1\`, which may have taken effect`,
-      )
+      this.#addRisk('duplicate', `has sent step '${name}' with an idempotency key that may have expired`)
+    else if (isUnknown || (entry.undo === undefined && hasThrownOnce(entry) && !hasRunUnrecorded(entry)))
+      this.#addRisk('duplicate', `has step '${name}' with \`maxAttempts: 1\`, which may have taken effect`)
     else if (hasRunUnrecorded(entry))
-      this.#assertRepeated(entry, `has run step '${name}', but could not save its result`)
+      this.#addRisk('duplicate', `has run step '${name}', but could not save its result`)
     // The retention of the key begins again. A declared compensation depends on that of its call.
     const times = isExpired && { sentAtMs: nowMs, keyExpiresAtMs: undefined }
     this.#repair.journal.move(
@@ -494,14 +521,6 @@ class RepairPlanner {
     )
   }
 
-  #assertRepeated(entry: Entry, problem: string): void {
-    if (this.#isRepeated(entry)) return
-    throw new RepairRefused(
-      problem,
-      `Find out what has happened. Then record that with \`--assume\`, or pass \`--repeat ${this.#nameOf(entry)}\`.`,
-    )
-  }
-
   /** Checks the steps that a `catch` or a `finally` has run before it passed on the failure of a step. */
   #checkHandlers(failed: Entry): void {
     const handlers = this.#standing.filter((each) => {
@@ -514,10 +533,8 @@ class RepairPlanner {
       )
     })
     const handler = handlers.find(hasPivot) ?? handlers[0]
-    if (handler === undefined || this.#isRepeated(failed)) return
-    const problem = `ran step '${handler.name}' after '${failed.name}' had failed`
-    if (hasPivot(handler)) this.#assertRepeated(failed, problem)
-    else this.#accept('cleanup', problem)
+    if (handler !== undefined)
+      this.#addRisk(riskOfFollower(handler), `ran step '${handler.name}' after '${failed.name}' had failed`)
   }
 
   #reopenChildren(entry: Entry, known: Children): void {
@@ -537,6 +554,7 @@ class RepairPlanner {
         'Do their work by hand, and record the result of the step with `--assume succeeded`.',
       )
     const count = this.#repairChildren(entry, children)
+    if (children.others > 0 && this.#standing.includes(entry)) this.#repair.kept.push(entry)
     if (count === 0 && this.#run.status === 'completed' && !this.#isOneOfGroup(entry))
       throw new RepairRefused(`has no failed children in step '${entry.name}'`, SEE_STEPS)
     const mayHaveNewItems =
@@ -574,42 +592,54 @@ class RepairPlanner {
       (child) =>
         !keepsFailed || ('journal' in child ? wasStoppedByParent(child) : child.isCanceled),
     )
-    // Leaving out a child must not give the function a failure that it has never had, and so start a fallback.
-    const maySkip =
-      this.#isRepeated(entry) || (this.#isNamed && (isWanted || entry.step.state === 'failed'))
     let skipped = 0
     for (const child of candidates) {
       try {
-        if ('journal' in child)
-          repair.runs.push(new RepairPlanner(child, this.#request, { isResultUsed }).plan())
-        else repair.jobs.push(this.#checkJob(child, hasCanceledJobs))
+        if ('journal' in child) this.#includeRun(entry, child, { isResultUsed })
+        else this.#includeJob(entry, child, hasCanceledJobs)
       } catch (error) {
         if (!(error instanceof RepairRefused)) throw error
-        const problem = `has the child '${child.name}' ${child.id}, which ${error.message}`
+        const problem = aboutChild(child, error.message)
         // If the operator has selected a group, another of its steps may have a child that can run.
-        const isFutile =
-          (skipped += 1) === candidates.length && isWanted && !this.#isOneOfGroup(entry)
-        if (error.stopsParent || isFutile || !maySkip)
-          throw new RepairRefused(problem, error.fix, error)
+        const isFutile = (skipped += 1) === candidates.length && !this.#isOneOfGroup(entry)
+        // Leaving out a child could give the function a failure that it has never had, and so start a fallback.
+        if (!this.#isRepeated(entry))
+          throw new RepairRefused(problem, `${error.fix} To go on without that child, pass \`--repeat ${this.#nameOf(entry)}\`.`)
+        if (isFutile) throw new RepairRefused(problem, error.fix, error.risks.map((each) => ({ ...each, problem: aboutChild(child, each.problem) })))
         repair.notes.push(`It ${problem}. That child does not run again. ${error.fix}`)
       }
     }
     return candidates.length - skipped
   }
 
-  #checkJob(job: EndedJob, wasCanceledByStep: boolean): EndedJob {
-    const { allow = [], repeatableJobs = [] } = this.#request
-    if (!job.isCanceled) return job
-    if (job.hasStarted && !repeatableJobs.includes(job.name) && !allow.includes('interrupted'))
-      throw new RepairRefused(
-        'was interrupted, and is not declared with more than one attempt',
-        'If it has not taken effect, pass `--allow interrupted`.',
-        { risk: 'interrupted' },
-      )
-    if (!wasCanceledByStep && !this.#isNamed && !allow.includes('canceled'))
-      throw new RepairRefused('was canceled', 'To run it anyway, pass `--allow canceled`.', {
-        risk: 'canceled',
-      })
-    return job
+  #includeRun(entry: Entry, child: RunTree, ancestry: Ancestry): void {
+    const planned = new RepairPlanner(child, this.#request, ancestry).plan()
+    this.#adoptRisks(entry, child, planned.risks)
+    this.#repair.runs.push(planned)
+    if (planned.kept.length > 0 || child.journal.header.cycle > 0) this.#repair.kept.push(entry)
   }
+
+  #includeJob(entry: Entry, job: EndedJob, wasCanceledByStep: boolean): void {
+    const { repeatableJobs = [] } = this.#request
+    // The step notes its own cancellation in a job that it cannot stop.
+    const risks = job.risks.filter(({ risk }) => risk !== 'canceled' || entry.undo === undefined)
+    if (job.isCanceled && job.hasStarted && !repeatableJobs.includes(job.name))
+      risks.push({ risk: 'duplicate', problem: 'was interrupted, and is not declared with more than one attempt' })
+    if (job.isCanceled && !wasCanceledByStep) risks.push({ risk: 'canceled', problem: 'was canceled' })
+    this.#adoptRisks(entry, job, risks)
+    this.#repair.jobs.push(job)
+  }
+
+  /** Makes the risks of a child those of this run. If `repeat` names the step, such a child is left out instead. */
+  #adoptRisks(entry: Entry, child: Child, risks: readonly FoundRisk[]): void {
+    const unnamed = findUnnamed(risks, this.#request.allow)
+    if (unnamed.length > 0 && this.#isRepeated(entry)) throw RepairRefused.because(unnamed)
+    for (const { risk, problem } of risks) this.#addRisk(risk, aboutChild(child, problem))
+  }
+}
+
+type Child = Pick<RunTree, 'name' | 'id'>
+
+function aboutChild({ name, id }: Child, problem: string): string {
+  return `has the child '${name}' ${id}, which ${problem}`
 }

@@ -244,12 +244,26 @@ export function isUnknownPivot(entry: Entry): boolean {
   return entry.isPivot === true && !hasEnded(entry.step) && mayHaveEffect(entry)
 }
 
+/**
+ * True for a step whose function may have taken effect, and that only an operator can continue. Until then, its run
+ * undoes nothing (P11 in `planner.ts`).
+ */
+export function isUnsettled({ kind, step, undo }: Entry): boolean {
+  return (
+    kind === 'step' &&
+    undo === undefined &&
+    step.state === 'halted' &&
+    step.setback.code === 'HF_OUTCOME_UNKNOWN'
+  )
+}
+
 /** True if a step has no outcome, and the run needs one. A dropped step needs one only if it cannot be stopped. */
 export function needsOutcome(entry: Entry): boolean {
   if (hasEnded(entry.step) || entry.undo !== undefined) return false
   return (
     entry.delivery.state !== 'dropped' ||
     isUnknownPivot(entry) ||
+    isUnsettled(entry) ||
     entry.children?.pivot !== undefined
   )
 }

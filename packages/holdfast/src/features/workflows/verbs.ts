@@ -11,6 +11,7 @@ import {
   type ChangeReport,
   type Job,
   type ListOptions,
+  type RepairOptions,
   type TenantOption,
   type Workflow,
   WORKFLOW_JOB_PREFIX,
@@ -40,6 +41,7 @@ import {
   type RowKey,
   scheduleJob,
   type Selection,
+  splitAllowed,
   toChangeSelection,
   toSelection,
   unscheduleJob,
@@ -172,7 +174,11 @@ export function createWorkflowWriter(
       ),
     // The type of `target` decides that of the result, as the overloads say.
     cancel: cancel as WorkflowWriter['cancel'],
-    retry: change(RETRY),
+    retry: (workflows: unknown, target: string | WorkflowFilter, options = {}) =>
+      withCall(withStore, workflows, (call) => {
+        const [allowed, rest] = splitAllowed(call, options)
+        return changeRuns(call, retryAction(allowed), target, rest)
+      }),
     erase: change(ERASE),
   }
 }
@@ -250,14 +256,14 @@ const CANCEL: Action = {
   },
 }
 
-const RETRY: Action = {
+const retryAction = (allowed: RepairOptions): Action => ({
   // Every error contains the empty text, so this leaves out the runs that have no problem.
   narrow: ({ error = '' }) => ({ error }),
-  apply: ({ store }, run) =>
-    retryRun(store, { ...run, repeatableJobs: listRepeatable(store.declared) }).then(
-      () => undefined,
-    ),
-}
+  async apply({ store }, run) {
+    await retryRun(store, { ...run, ...allowed, repeatableJobs: listRepeatable(store.declared) })
+    return undefined
+  },
+})
 
 const ERASE: Action = {
   kind: RUNS_AND_UNMATCHED,

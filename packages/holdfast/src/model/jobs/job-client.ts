@@ -8,6 +8,7 @@ import type {
   ChangeReport,
   OverrideOptions,
   ListOptions,
+  RepairOptions,
   TenantOption,
   WaitOptions,
   WorkCount,
@@ -213,9 +214,9 @@ export interface JobWaiter extends JobReader {
  *
  * @throws HF_JOB_INVALID (effect none) if the filter is empty or invalid, or has a field that is `undefined`.
  */
-export interface JobChange {
-  (jobs: JobNames<never>, id: string, options?: TenantOption): Promise<ChangeReport>
-  <Input = unknown>(jobs: JobNames<Input>, filter: JobFilter<NoInfer<Input>>): Promise<ChangeReport>
+export interface JobChange<Options = Record<never, never>> {
+  (jobs: JobNames<never>, id: string, options?: TenantOption & Options): Promise<ChangeReport>
+  <Input = unknown>(jobs: JobNames<Input>, filter: JobFilter<NoInfer<Input>>, options?: Options): Promise<ChangeReport>
 }
 
 /** The `jobs` of a client that has no transaction. Each call commits by itself. */
@@ -260,24 +261,28 @@ export interface JobWriter extends JobReader {
   /**
    * Cancels a job. It never starts again, and its `transaction` and `complete` commit nothing more. If it is running,
    * its signal aborts within about 3 seconds, and its status changes when its function has returned. Until then, its
-   * other calls and writes take effect. The result is `too-late` if it has completed or failed.
+   * other calls and writes take effect. The result is `too-late` if it has completed or failed, or is parked with an
+   * unknown outcome. A retry of such a job then has the risk `canceled`.
    */
   cancel(
     jobs: JobNames<never>,
     id: string,
     options?: TenantOption,
   ): Promise<'canceled' | 'too-late' | 'not-found'>
-  /** Cancels the unfinished jobs that match, as a `JobChange`. */
+  /**
+   * Cancels the unfinished jobs that match, as a `JobChange`. Those with an unknown outcome are skipped, unless the
+   * filter has the status `parked`.
+   */
   cancel<Input = unknown>(
     jobs: JobNames<Input>,
     filter: JobFilter<NoInfer<Input>>,
   ): Promise<ChangeReport>
   /**
-   * Runs failed, parked and retrying jobs now, from their checkpoints and with all of their attempts. It skips a failed
-   * job that a run has started, or whose unique key a later job has. Unless they are named by ID, it also skips jobs
-   * that have never started. Those that may have taken effect need their ID, or `errorCode: 'HF_OUTCOME_UNKNOWN'`.
+   * Runs failed, parked and retrying jobs now, from their checkpoints and with all of their attempts. It skips a job
+   * with a `Risk` that `allow` does not name, a failed job that a run has started, and one whose unique key a later job
+   * has. Unless they are named by ID, it also skips jobs that have never started.
    */
-  readonly retry: JobChange
+  readonly retry: JobChange<RepairOptions>
   /** Ends the delay or the backoff of `scheduled` jobs. They keep their count of failures. */
   readonly runNow: JobChange
   /**

@@ -89,6 +89,25 @@ export interface WorkCount extends Continuation {
   readonly count: number
 }
 
+/** The values of `Risk`. */
+export const RISKS = ['duplicate', 'compensated', 'handled', 'canceled'] as const
+
+/**
+ * A reason for which a retry skips a job or a run, unless `allow` names it.
+ *
+ * - `duplicate`: the work may have taken effect, and no idempotency key would keep it from doing so again.
+ * - `compensated`: a step that was undone would run again.
+ * - `handled`: the application has acted on the failure, or on a result that would be replaced.
+ * - `canceled`: the work was canceled, or has aborted itself.
+ */
+export type Risk = (typeof RISKS)[number]
+
+/** The options of `retry`. */
+export interface RepairOptions {
+  /** The risks that someone has checked and accepts. @defaultValue none, also for work that is named by its ID */
+  readonly allow?: readonly Risk[] | undefined
+}
+
 /** What a change has done with the jobs or runs that it has selected. */
 export interface ChangeReport {
   readonly changed: number

@@ -11,6 +11,7 @@ import type {
   ChangeReport,
   OverrideOptions,
   ListOptions,
+  RepairOptions,
   TenantOption,
   WaitOptions,
   WorkCount,
@@ -168,11 +169,12 @@ export interface WorkflowReader {
  *
  * @throws HF_WORKFLOW_INVALID (effect none) if the filter is empty or invalid, or has a field that is `undefined`.
  */
-export interface WorkflowChange {
-  (workflow: WorkflowReference, id: string, options?: TenantOption): Promise<ChangeReport>
+export interface WorkflowChange<Options = Record<never, never>> {
+  (workflow: WorkflowReference, id: string, options?: TenantOption & Options): Promise<ChangeReport>
   <Input = unknown>(
     workflows: WorkflowNames<Input>,
     filter: WorkflowFilter<NoInfer<Input>>,
+    options?: Options,
   ): Promise<ChangeReport>
 }
 
@@ -230,10 +232,10 @@ export interface WorkflowWriter extends WorkflowReader {
     filter: WorkflowFilter<NoInfer<Input>>,
   ): Promise<ChangeReport>
   /**
-   * Continues runs that are failing, stuck or `failed`, as `holdfast workflows retry` does without options. It skips a
-   * run that a worker holds, and one that needs an operator's decision, such as one that was compensated.
+   * Continues runs that are failing or stuck, or have ended with a failure, as `holdfast workflows retry` does. It skips
+   * a run with a `Risk` that `allow` does not name, and one that a worker holds.
    */
-  readonly retry: WorkflowChange
+  readonly retry: WorkflowChange<RepairOptions>
   /**
    * Removes the input, result, journal, events, output, progress, key and error texts of ended runs, and of the children
    * of their last cycle. An erased run keeps its status and its ID until its retention ends, and cannot be repaired. It

@@ -170,9 +170,7 @@ export class SweepObserver implements RunObserver {
     if (event.type === 'job') this.#jobIds.add(id)
     else
       this.workflowEvents.push({ ...event, atUs: this.#run.scheduler.nowUs, request: this.request })
-    const hadOneAttempt = type === 'job' && change === 'failed' && !this.failures.has(name)
-    if (code === 'HF_OUTCOME_UNKNOWN' || (hadOneAttempt && code === 'HF_HANDLER_FAILED'))
-      this.abandoned = declared
+    if (code === 'HF_OUTCOME_UNKNOWN') this.abandoned = declared
     if (change === 'completed' || change === 'repeated') this.succeeded.add(declared)
     if (change === 'completed' || change === 'step-completed') this.failures.delete(name)
     if (change === 'step-failed' || change === 'retrying') {

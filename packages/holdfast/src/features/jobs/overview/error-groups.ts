@@ -19,7 +19,7 @@ export interface ErrorGroup extends Readonly<Record<ErrorState, number>> {
   readonly code: string | null
   /** True if only some errors of this name were read, so that the group may be larger and older. */
   readonly isCapped: boolean
-  /** True if it has runs or their children, which `workflows.restartGroup` repairs. */
+  /** True if it has runs or their children, which `workflows.retryGroup` repairs. */
   readonly hasRuns: boolean
   readonly firstAtMs: number
   readonly lastAtMs: number

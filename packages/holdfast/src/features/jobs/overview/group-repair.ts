@@ -5,14 +5,15 @@
  * Invariants:
  *   G1. A repair leaves out work that has failed or was retried since its preview (`revisions.ts`). It therefore ends,
  *       and retries nothing twice, even if the work fails again at once or a batch is sent twice.
- *   G2. The work counts as selected by a filter that names no error, so every safeguard of a bulk change applies.
+ *   G2. The rule of every repair applies (`../risks.ts`).
  *   G3. The group and G1 are checked again under the lock of each row.
  */
 import { usageError } from '../../../base/errors/index.ts'
 import { auditStatement } from '../../../db/index.ts'
 import { breakerThresholds } from '../../../execution/work/index.ts'
 import type { OperationCall } from '../../../host/index.ts'
-import { ACTIONS, type Candidate, changeBatch, REFUSALS } from '../changes.ts'
+import type { Risk } from '../../../model/index.ts'
+import { type Candidate, changeBatch, decisionSql, REFUSALS } from '../changes.ts'
 import type { JobParent } from '../enqueue.ts'
 import {
   ERROR_ORDER_SQL,
@@ -22,6 +23,7 @@ import {
   selectErrors,
 } from '../failures.ts'
 import { microsSql, readSetRevision, timeSql, unchangedSince } from '../revisions.ts'
+import { describeRisks, findUnnamed, readAllowed } from '../risks.ts'
 import type { Bind, Selection } from '../selection.ts'
 import { JOBS } from '../snapshots.ts'
 import { operatorStore } from '../store.ts'
@@ -33,8 +35,8 @@ export interface RepairOutcome {
   readonly isRepaired: boolean
   /** Sentences without the member's ID, so that equal outcomes can be counted together. */
   readonly lines: readonly string[]
-  /** True if only the lack of `allowCleanup` has left it out. */
-  readonly needsCleanup?: boolean
+  /** What `allow` has to name in order to include it. */
+  readonly risks?: readonly Risk[]
 }
 
 /** The result of one batch, or of its dry run. `next` is the `after` of the next batch, and null at the end. */
@@ -75,7 +77,6 @@ const CURSOR = /^(\d{1,17})_([0-2])(?:_(\d{1,17})_([\da-f]{8}(?:-[\da-f]{4}){3}-
 const LINES = {
   ...REFUSALS,
   changed: 'Its error has changed since the repair began.',
-  unknown: 'It may have taken effect. Check that, and then retry it by its ID.',
   retried: 'It runs again now, with the same idempotency key and all of its attempts.',
 }
 
@@ -125,7 +126,7 @@ export async function readBatch(call: OperationCall): Promise<GroupBatch> {
           : 'true'
       return `
       select name, tenant, id, run_id as "runId", parent, expires_at is not null as "hasEnded",
-        ${ACTIONS.retry.refusalSql(bind, selection)} as refusal,
+        ${decisionSql(bind, 'retry', selection, { allow: readAllowed(parameters) })},
         ${isMember(bind)} as "isMember",
         ${microsSql(ERROR_ORDER_SQL)} || '_' || id as position
       from (${selectErrors(bind(name), `'${ERROR_STATES[Number(lane)]}'`, BATCH.rows, { condition })}) as job
@@ -179,25 +180,31 @@ async function retryJobs(
   members: readonly GroupMember[],
 ): Promise<MemberOutcome[]> {
   const batch = members.filter(({ refusal }) => refusal === null)
+  const allow = readAllowed(parameters)
   const entry = {
     kind: 'job',
     name: parameters.text('queue'),
-    action: describeGroupAction('retry', batch),
+    action: [describeGroupAction('retry', batch), ...allow.map((risk) => `allowing ${risk}`)].join(', '),
   }
   const done =
     parameters.flag('dryRun') === true || batch.length === 0
       ? batch
       : await operatorStore(database).transact(async (tx) => {
-          const jobs = await changeBatch(tx, 'retry', selection, batch)
+          const jobs = await changeBatch(tx, 'retry', selection, batch, { allow })
           const count = jobs.filter(({ refusal }) => refusal === null).length
           const { text, params } = auditStatement(operator, { ...entry, count })
           if (count > 0) await tx.executor.query(text, params)
           return jobs
         })
-  return [...done, ...members.filter(({ refusal }) => refusal !== null)].map(({ id, refusal }) => [
-    id,
-    { isRepaired: refusal === null, lines: [LINES[refusal ?? 'retried']] },
-  ])
+  const skipped = members.filter(({ refusal }) => refusal !== null)
+  return [...done, ...skipped].map((job) => [job.id, outcomeOf(job, allow)])
+}
+
+function outcomeOf({ refusal, risks }: Candidate, allow: readonly Risk[]): RepairOutcome {
+  if (refusal !== 'risk') return { isRepaired: refusal === null, lines: [LINES[refusal ?? 'retried']] }
+  const unnamed = findUnnamed(risks, allow)
+  const lines = [`It ${describeRisks(unnamed).problem}.`]
+  return { isRepaired: false, lines, risks: unnamed.map(({ risk }) => risk) }
 }
 
 /** Collects the members that have the same outcome. */

@@ -93,7 +93,7 @@ export const OVERVIEW_OPERATIONS: AdminOperations<OverviewResults> = {
     const groups = await onEachDatabase(call, (each) => findErrorGroups(each, name, salt))
     return mergeErrorGroups(groups.flat()).map((each) => redact(call, each))
   }),
-  'jobs.retryGroup': change(GROUP_PARAMETERS, (call) => repairGroup(call)),
+  'jobs.retryGroup': change([...GROUP_PARAMETERS, 'allow'], (call) => repairGroup(call)),
   'jobs.dismissGroup': change(GROUP_PARAMETERS, dismissGroup),
   'jobs.dismiss': change(['queue', 'id', 'tenant'], dismissOne),
 }

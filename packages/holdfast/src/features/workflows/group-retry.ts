@@ -1,5 +1,5 @@
 /**
- * Restarts the runs in a group of errors (`jobs/overview/group-repair.ts`). A child whose failure has stopped its
+ * Retries the runs in a group of errors (`jobs/overview/group-repair.ts`). A child whose failure has stopped its
  * parent cannot run alone, so it is repaired through the highest ancestor that has failed with it.
  */
 import { uuid } from '../../base/world/index.ts'
@@ -13,10 +13,11 @@ import {
   type GroupRepair,
   type JobParent,
   operatorStore,
+  readAllowed,
   repairGroup,
   type RepairOutcome,
 } from '../jobs/index.ts'
-import { isRefusal, retryRun, riskOf, type RunTarget } from './admin.ts'
+import { isRefusal, retryRun, risksOf, type RunTarget } from './admin.ts'
 import type { Journal } from './journal.ts'
 import { describeRepair, type RepairedStep, type RepairReport } from './repair-report.ts'
 import { listRepeatable } from './repair-request.ts'
@@ -29,8 +30,8 @@ const NOT_ENDED_BY_CHILD: RepairOutcome = {
   lines: ['Its run may have acted on this failure, or was dismissed. Repair it through that run.'],
 }
 
-/** Runs one batch. The only risk that an operator can accept for a whole group is `cleanup`. */
-export function restartGroup(call: OperationCall): Promise<GroupRepair> {
+/** Runs one batch. */
+export function retryGroup(call: OperationCall): Promise<GroupRepair> {
   const ancestors = new Map<string, RepairOutcome>()
   return repairGroup(call, async (member, { hasOldError, isMember }) => {
     const known = member.hasEnded && ancestors.get(member.parent?.key ?? '')
@@ -44,7 +45,7 @@ export function restartGroup(call: OperationCall): Promise<GroupRepair> {
       conditionSql: ancestor ? hasOldError : isMember,
     }
     const run = { name: name.slice(WORKFLOW_JOB_PREFIX.length), id: runId, filter }
-    const outcome = await restart(call, run, ancestor ? `Its run of '${run.name}'` : 'The run')
+    const outcome = await retryOne(call, run, ancestor ? `Its run of '${run.name}'` : 'The run')
     if (ancestor && member.parent) ancestors.set(member.parent.key, outcome)
     return outcome
   })
@@ -91,7 +92,7 @@ async function findFailedAncestor(
   return ancestor
 }
 
-async function restart(
+async function retryOne(
   call: OperationCall,
   run: RunTarget,
   subject: string,
@@ -99,8 +100,7 @@ async function restart(
   const { database, parameters, service, world, canReadPayloads } = call
   const request = {
     ...run,
-    isRestart: true,
-    allow: parameters.flag('allowCleanup') === true ? (['cleanup'] as const) : [],
+    allow: readAllowed(parameters),
     isDryRun: parameters.flag('dryRun') === true,
     repeatableJobs: listRepeatable(service.jobs),
   }
@@ -114,17 +114,20 @@ async function restart(
     }
   } catch (error) {
     if (!isRefusal(error)) throw error
-    const problem = error.detail
-      .replace(/^the run of '.*?'/, '')
-      .replaceAll(/ with the ID '.*?'(?=[ ,])/g, '')
-      .replaceAll(/(?<=the child '[^']+') .*?(?=, which)/g, '')
+    const problem = withoutIds(error.detail.replace(/^the run of '.*?'/, ''))
     return {
       isRepaired: false,
       // A refusal quotes the reason of a cancellation or of an abort in parentheses.
       lines: [`${subject}${canReadPayloads ? problem : problem.replace(/ \(.*\)/s, '')}.`],
-      needsCleanup: riskOf(error) === 'cleanup',
+      risks: [...new Set(risksOf(error).map(({ risk }) => risk))],
     }
   }
+}
+
+function withoutIds(text: string): string {
+  return text
+    .replaceAll(/ with the ID '.*?'(?=[ ,])/g, '')
+    .replaceAll(/(?<=the child '[^']+') .*?(?=, which)/g, '')
 }
 
 const rename = (prefix: string) => (step: RepairedStep) => ({
@@ -138,6 +141,6 @@ function summarize({ steps, children, notes }: RepairReport, hasNotes: boolean):
     ...steps.map(rename('')),
     ...children.flatMap((child) => child.steps.map(rename(`${child.name}/`))),
   ]
-  const general = hasNotes ? notes.map((note) => note.replace(/^(child \S+) .*?: /, '$1: ')) : []
+  const general = hasNotes ? notes.map((note) => withoutIds(note.replace(/^(child \S+) .*?: /, '$1: '))) : []
   return new Set(describeRepair({ steps: all, children: [], notes: general }))
 }
