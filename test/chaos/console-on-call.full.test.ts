@@ -159,7 +159,7 @@ suite('an incident in the payouts example', () => {
     await see('.empty', 'Nothing matches')
     await openRun(301, scope)
     await see('.step-row', /Failed.*close-approval/)
-    assert.ok(await button('Restart…').isDisabled())
+    assert.ok(await button('Retry…').isDisabled())
     assert.doesNotMatch(await page.content(), /DE301|reading '|jobs\.ts/)
     await page.close()
     await signIn('ada')
@@ -245,24 +245,22 @@ suite('an incident in the payouts example', () => {
     await settle({ completed: 13, parked: 5, failed: 3 })
   })
 
-  // This payout has told its owner of the failure, so the restart needs a confirmation beyond these clicks.
+  // This payout has told its owner of the failure, so the retry needs a confirmation beyond these clicks.
   ask('Can a failed workflow run again?', { clicks: 3 }, async () => {
     await link('payout: 3 runs failed').click()
     await link('Latest run', group(RUN_BUG)).click()
     await see('.step-row', /Compensated.*reserve/)
-    await button('Restart…').click()
+    await button('Retry…').click()
     await see('.plan', /reserve runs again/)
   })
 
-  test('the restart happens only once its risk is confirmed', async () => {
-    await button('Restart the run').click()
-    await page
-      .locator('dialog label', { hasText: 'onCompensated' })
-      .locator('input:invalid')
-      .check()
-    await button('Restart the run').click()
+  test('the retry happens only once its risks are confirmed', async () => {
+    await button('Retry the run').click()
+    for (const hasText of ['onCompensated', 'has undone'])
+      await page.locator('dialog label', { hasText }).locator('input:invalid').check()
+    await button('Retry the run').click()
     await see('.work-summary', 'It has completed.')
-    await see('.card', /Operator actions.*restart, allowing cleanup by ada/)
+    await see('.card', /Operator actions.*retry, allowing handled, allowing compensated by ada/)
   })
 
   test('a transfer that the vendor has confirmed is recorded, and one job is retried by itself', async () => {
@@ -287,14 +285,14 @@ suite('an incident in the payouts example', () => {
 
   test('the rest is repaired by its errors, and each payout is paid exactly once', async () => {
     await goTo('Errors')
-    for (const [error, verb, count] of [
-      [MAIL_BUG, 'Retry', '2 jobs'],
-      [PAY_OUTAGE, 'Retry', '4 runs'],
-      [RUN_BUG, 'Restart', '2 runs'],
+    for (const [error, count, risks] of [
+      [MAIL_BUG, '2 jobs', []],
+      [PAY_OUTAGE, '4 runs', []],
+      [RUN_BUG, '2 runs', ['compensated', 'handled']],
     ] as const) {
-      await button(`${verb} all…`, group(error)).click()
-      if (verb === 'Restart') await page.getByRole('dialog').getByRole('checkbox').check()
-      await button(`${verb} ${count}`).click()
+      await button('Retry all…', group(error)).click()
+      for (const risk of risks) await page.getByRole('dialog').getByLabel(`(${risk})`).check()
+      await button(`Retry ${count}`).click()
       await button('Done').click()
     }
     await settle({ completed: 29 })

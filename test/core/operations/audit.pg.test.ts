@@ -58,7 +58,7 @@ for (const isSharded of [false, true]) {
       const { audit } = await office.admin('workflows.show', { name: 'file', id: 'first' })
       assert.deepEqual(
         audit.map(({ action }) => action),
-        ['retry', 'restart', 'cancel'],
+        ['retry', 'cancel'],
       )
     })
   }

@@ -106,16 +106,6 @@ export const CHANGES: readonly Change[] = [
       return onWorkflow('retry')()
     },
   },
-  {
-    operation: 'workflows.restart',
-    entry: { kind: 'workflow', subject: 'file first', action: 'restart' },
-    async request(office) {
-      await eventually(async () =>
-        assert.ok((await office.admin('workflows.show', WORKFLOW)).error),
-      )
-      return { command: ['workflows', 'restart', 'file', 'first', '--yes'], parameters: WORKFLOW }
-    },
-  },
   ...(['retry', 'cancel'] as const).map((action): Change => ({
     operation: `jobs.${action}`,
     entry: { kind: 'job', subject: 'scan', action, count: 2 },

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
+import type { EndingContext } from '../../../packages/holdfast/src/model/index.ts'
 import { eventually } from '../../support/eventually.ts'
 import { callConsole, openRig } from './overview/rig.ts'
 
@@ -15,15 +16,16 @@ test('a change applies only to the state that the operator has seen', async (t) 
   const rig = await openRig(t)
   const starts: string[] = []
   const countStarts = (name: string) => starts.filter((each) => each === name).length
-  function pay(name: string): void {
+  function pay(name: string, { fail }: Pick<EndingContext, 'fail'>) {
     starts.push(name)
+    if (!/retrying|unknown/.test(name)) return fail('The bank has declined.')
     throw new Error('The bank is down.')
   }
   const input = z.string()
   const jobs = ['one', 'all', 'group'].flatMap((way) =>
     Object.entries({ failed: ONCE, retrying: SLOWLY }).map(([state, options]) => {
       const name = `${way}-${state}`
-      return { way, name, declared: job({ name, input, ...options, run: () => pay(name) }) }
+      return { way, name, declared: job({ name, input, ...options, run: (context) => pay(name, context) }) }
     }),
   )
   const runs = Object.entries({
@@ -37,10 +39,10 @@ test('a change applies only to the state that the operator has seen', async (t) 
       name,
       input,
       id: (id) => id,
-      run: (w) => w.step('pay', () => pay(name), options),
+      run: (w) => w.step('pay', (context) => pay(name, context), options),
     }),
   }))
-  const child = job({ name: 'child', input, ...ONCE, run: () => pay('child') })
+  const child = job({ name: 'child', input, ...ONCE, run: (context) => pay('child', context) })
   const parent = workflow({
     name: 'parent',
     input,
@@ -126,12 +128,13 @@ test('a change applies only to the state that the operator has seen', async (t) 
         const { route, target, revision } = await previewGroup('workflow:group')
         return sendTwice(name, route, target, revision)
       }
-      const route = name === 'failed' ? 'POST /api/workflow/restart' : 'POST /api/workflow/retry'
+      const route = 'POST /api/workflow/retry'
       const target = { service: 'worker', name, id: 'a' }
       const preview = () => callConsole(rig.url, route, { ...target, dryRun: true }, false)
-      const { revision, unknownSteps } = await preview()
-      assert.deepEqual(unknownSteps, name === 'unknown' ? ['pay'] : [])
-      if (name !== 'parent') return sendTwice(name, route, target, revision)
+      const { revision, risks } = await preview()
+      const allow = risks.map(({ risk }) => risk)
+      assert.deepEqual(allow, name === 'unknown' ? ['duplicate'] : [])
+      if (name !== 'parent') return sendTwice(name, route, { ...target, allow }, revision)
       // Only the child differs from the preview.
       await rig.sql(
         `update hf.job set expires_at = expires_at + interval '1 ms' where name = 'child'`,

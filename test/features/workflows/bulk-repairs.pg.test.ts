@@ -72,11 +72,11 @@ test('after an outage, one command continues every safe run, lists the others, a
   vendor.down = undefined
 
   assert.match(
-    await app.cli('workflows restart payout undone-0'),
+    await app.cli('workflows restart payout undone-0 --allow=compensated'),
     /debit runs again with a new[^]*Nothing was changed/,
   )
   const { count, skipped } = JSON.parse(
-    await app.cli('workflows restart payout --all --yes --json'),
+    await app.cli('workflows retry payout --all --allow=compensated --yes --json'),
   )
 
   assert.deepEqual(
@@ -143,7 +143,7 @@ test('one command repairs the failed children of completed batches, and pays non
 
   for (let round = 0; round < 2; round += 1) {
     const out = await app.cli(
-      'workflows restart batch --all --status=completed --repeat=pay --allow=cleanup --allow=used-result --yes',
+      'workflows retry batch --all --status=completed --repeat=pay --allow=handled --yes',
     )
     assert.match(out, /a3, which was aborted/)
     for (const id of ['a', 'b']) await app.until(batch, id, 'completed')

@@ -1,10 +1,9 @@
 /**
- * What `retry`, `restart` and `abandon` do with each kind of step, as seen in a vendor's ledger.
+ * What `retry` and `abandon` do with each kind of step, as seen in a vendor's ledger.
  */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
 import { after, before, suite, test } from 'node:test'
-import { job, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
+import { job, type Risk, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
 import { z } from 'zod'
 import {
   abandonRun,
@@ -45,9 +44,8 @@ const wire = job(media, database, {
   name: 'wire',
   input: z.string(),
   retry: { maxAttempts: 1 },
-  async run({ input, signal }) {
-    if (scriptOf(input).vendor.effects.push('wire') === 1) await once(signal, 'abort')
-    signal.throwIfAborted()
+  run({ input }) {
+    if (scriptOf(input).vendor.effects.push('wire') === 2) throw new Error('504 Gateway Timeout')
   },
 })
 
@@ -74,7 +72,16 @@ function control(name: string, id: string) {
   return {
     target,
     retry,
-    restart: (options: Options = {}) => retry({ isRestart: true, ...options }),
+    /** Checks that a repair needs each of the risks, by ID and by filter, and then applies it. */
+    async retryAllowing(allow: readonly Risk[], options: Options = {}) {
+      for (const risk of allow)
+        for (const way of [{}, { filter: { ...BULK.filter, error: undefined } }]) {
+          const others = allow.filter((each) => each !== risk)
+          const fix = new RegExp(`pass \`--allow ${risk}\``)
+          await assert.rejects(retry({ ...options, ...way, allow: others }), { fix })
+        }
+      return retry({ ...options, allow })
+    },
     child: (n: number) => control('item', `${id}.${n}`),
     until: (status: string) =>
       rig.time.advanceUntil(async () => {
@@ -118,12 +125,11 @@ suite('a repair', () => {
     }
     const run = await start(vendor, { main: body }, hooked)
     await run.until('compensated')
-    await assert.rejects(run.retry(), /was compensated/)
-    await assert.rejects(run.restart(), /onCompensated/)
-    await run.restart({ allow: ['cleanup'] })
+    await assert.rejects(run.retry(), /committed its `onCompensated`, and has undone step 'debit'/)
+    await run.retryAllowing(['compensated', 'handled'])
     await run.until('compensated')
     vendor.down = undefined
-    await run.restart({ allow: ['cleanup'] })
+    await run.retryAllowing(['compensated', 'handled'])
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['mail', 'rejected', 'rejected', 'debit', 'pay'])
   })
@@ -137,11 +143,11 @@ suite('a repair', () => {
         await w.step('ship', vendor.pay('ship'), PIVOT)
       },
     })
-    await run.restart(BULK)
+    await run.retryAllowing(['compensated', 'handled'])
     assert.match((await run.until('stuck')).error ?? '', /'bill' instead of 'charge'/)
     assert.deepEqual(vendor.effects, ['charge', 'hold'])
 
-    await run.restart({ repeat: ['charge'] })
+    await run.retryAllowing(['duplicate', 'handled'], { repeat: ['charge'] })
     await run.until('completed')
   })
 
@@ -154,7 +160,7 @@ suite('a repair', () => {
         if (w.since('audit')) await w.step('audit', vendor.apply('audit'))
       },
     })
-    await run.restart()
+    await run.retryAllowing(['compensated'])
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['debit', 'pay', 'audit'])
   })
@@ -170,7 +176,7 @@ suite('a repair', () => {
         await w.step('pay', vendor.pay('pay'), PIVOT)
       },
     })
-    await run.restart()
+    await run.retryAllowing(['compensated', 'handled'])
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['mail', 'hold', 'debit', 'pay'])
   })
@@ -184,7 +190,7 @@ suite('a repair', () => {
         await w.step('pay', vendor.pay('pay'), PIVOT)
       },
     })
-    await run.restart()
+    await run.retry()
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['pay'])
   })
@@ -233,12 +239,12 @@ suite('a repair', () => {
             throw error
           }),
       })
-      await assert.rejects(run.retry(pivot ? {} : BULK), /ran step 'refund' after 'pay'/)
-      await run.retry({ repeat: ['pay'] })
+      await assert.rejects(run.retry(), /ran step 'refund' after 'pay'/)
+      await run.retryAllowing([pivot ? 'duplicate' : 'handled'])
       await run.until('completed')
     })
 
-  test('sends a pivot whose key may have expired only if it is named, and never one that has succeeded', async () => {
+  test('sends a pivot whose key may have expired or that has succeeded only if that risk is named', async () => {
     const vendor = new Vendor(/pay|mail/)
     const run = await start(vendor, {
       async main(w) {
@@ -252,11 +258,11 @@ suite('a repair', () => {
     await run.until('stuck')
     vendor.down = /mail/
     await assert.rejects(run.retry(), /may have expired/)
-    await run.retry({ repeat: ['pay'] })
+    await run.retryAllowing(['duplicate'])
     assert.match((await run.until('stuck')).error ?? '', /'mail'/)
     vendor.down = undefined
-    await assert.rejects(run.restart({ repeat: ['pay'] }), /has completed the pivot/)
-    await run.restart({ ...BULK, repeat: ['pay'] })
+    await assert.rejects(run.retry({ ...BULK, repeat: ['pay'] }), /has completed step 'pay'/)
+    await run.retry()
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['pay', 'mail'])
   })
@@ -270,8 +276,8 @@ suite('a repair', () => {
           w.abort('slow')
       },
     })
-    await assert.rejects(run.restart(BULK), /was aborted/)
-    await run.restart()
+    await assert.rejects(run.retry(), /was aborted/)
+    await run.retryAllowing(['canceled'])
     await run.until('completed')
   })
 
@@ -320,16 +326,16 @@ suite('a repair', () => {
     })
     await run.until('failed')
     await assert.rejects(run.retry(correct('rate', '1.08')), /in step 'log'/)
-    await run.retry({ ...correct('rate', '1.08'), allow: ['used-result'] })
+    await run.retryAllowing(['handled'], correct('rate', '1.08'))
     assert.equal(
       (await run.until('stuck')).audit[0]?.action,
-      "correct the result of 'rate', allowing used-result",
+      "correct the result of 'rate', allowing handled",
     )
     await assert.rejects(
-      run.retry({ ...correct('rate', '1'), allow: ['used-result'] }),
+      run.retry({ ...correct('rate', '1'), allow: ['handled'] }),
       /cannot be taken back/,
     )
-    await assert.rejects(run.restart({ repeat: ['rate'] }), /cannot be taken back/)
+    await assert.rejects(run.retry({ repeat: ['rate'] }), /cannot be taken back/)
     await assert.rejects(
       run.retry({ filter: { ...BULK.filter, statuses: ['failed'] } }),
       /no longer matches/,
@@ -354,10 +360,10 @@ suite('a repair', () => {
     await run.until('compensated')
     await assert.rejects(run.child(1).retry(), /belongs to the run of 'main'/)
     vendor.down = /debit/
-    await run.restart(BULK)
+    await run.retryAllowing(['compensated'])
     await run.until('compensated')
     vendor.down = undefined
-    await run.restart(BULK)
+    await run.retryAllowing(['compensated'])
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['debit', 'pay hold 2'])
   })
@@ -376,8 +382,8 @@ suite('a repair', () => {
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     await run.until('compensated')
     vendor.down = undefined
-    await assert.rejects(run.restart(BULK), /was canceled/)
-    await run.restart()
+    await assert.rejects(run.retry(), /was canceled/)
+    await run.retryAllowing(['compensated', 'handled', 'canceled'])
     await run.until('completed')
     assert.deepEqual(vendor.effects.toSorted(), ['book 1', 'book 3', 'mail'])
   })
@@ -400,11 +406,11 @@ suite('a repair', () => {
           await w.step('pay', vendor.pay(`pay ${n}`), PIVOT)
         },
       })
-      await assert.rejects(run.child(2).restart(BULK), /does not wait for it/)
-      if (status === 'stuck')
-        await assert.rejects(run.restart(BULK), /child 'item' .*3, which was aborted/)
-      else await assert.rejects(run.restart({ repeat: ['pay'] }), /may have made up for/)
-      await run.restart(status === 'completed' ? { repeat: ['pay'], allow: ['used-result'] } : {})
+      await assert.rejects(run.child(2).retry(), /does not wait for it/)
+      if (status === 'stuck') await assert.rejects(run.retry(), /child 'item' \S*3, which was aborted/)
+      else await assert.rejects(run.retry({ repeat: ['pay'] }), /outcome of 'pay' in step 'report'/)
+      const allow = status === 'stuck' ? ['compensated'] as const : ['compensated', 'duplicate'] as const
+      await run.retry({ repeat: ['pay'], allow })
       await run.until('completed')
       assert.deepEqual(vendor.effects.toSorted(), [
         'debit 1',
@@ -439,15 +445,56 @@ suite('a repair', () => {
     await run.until('completed')
   })
 
-  test('does not repeat an interrupted job with one attempt unless that is allowed', async () => {
+  test('undoes nothing while the only attempt of a child job has no outcome', async () => {
     const vendor = new Vendor()
-    const run = await start(vendor, { main: (w) => w.child('wire', wire, w.id) })
-    await rig.time.advanceUntil(() => vendor.effects.length > 0)
+    const run = await start(vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.child('wire', wire, w.id)
+      },
+    })
+    await rig.time.advanceUntil(() => vendor.effects.includes('wire'))
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    const isParked = `select from hf.job where name = 'wire' and status = 'parked' and cancel_reason is not null`
+    await rig.time.advanceUntil(async () => (await rig.db.query(isParked)).rows.length > 0)
+    await run.until('compensating')
+    assert.deepEqual(vendor.effects, ['debit', 'wire'])
+
+    await rig.handle(({ jobs }) => jobs.cancel(wire, { status: 'parked' }), 'acme')
     await run.until('compensated')
-    await assert.rejects(run.restart(), /was interrupted/)
-    await run.restart({ allow: ['interrupted'] })
+    await run.retryAllowing(['duplicate', 'compensated', 'canceled'])
     await run.until('completed')
+  })
+
+  test('undoes nothing while the only attempt of a step has no outcome', async () => {
+    const vendor = new Vendor(/wire/)
+    const run = await afterOutage('stuck', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } })
+      },
+    })
+    await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    await rig.time.advanceUntil(async () => (await run.until('stuck')).status === 'compensating')
+    await assert.rejects(run.retry({ allow: ['duplicate', 'canceled'] }), /no longer needs step 'wire'/)
+    assert.deepEqual(vendor.effects, ['debit'])
+
+    await run.retry({ assumption: { outcome: 'failed', step: undefined, result: undefined } })
+    await run.until('compensated')
+    assert.deepEqual(vendor.effects, [])
+  })
+
+  test('does not repeat a step that version 0.3 has failed after its only attempt', async () => {
+    const run = await afterOutage('failed', new Vendor(), {
+      main: (w) => w.step('wire', ({ fail }) => fail('504'), { retry: { maxAttempts: 1 } }),
+    })
+    await rig.db.query(
+      `update hf.job
+       set checkpoint = replace(checkpoint::text, 'HF_FAIL_REQUESTED', 'HF_HANDLER_FAILED')::json
+       where run_id = $1`,
+      [run.target.id],
+    )
+    await run.retryAllowing(['duplicate'])
   })
 
   test('is refused after `abandon`, which ends the whole tree', async () => {
@@ -462,7 +509,7 @@ suite('a repair', () => {
     await rig.time.advanceUntil(() => vendor.effects.length === 3)
     assert.equal((await abandonRun(operatorStore(rig.db), run.target, ANN)).children, 2)
     await run.child(1).child(1).until('abandoned')
-    await assert.rejects(run.restart(), /abandoned/)
+    await assert.rejects(run.retry(), /abandoned/)
     assert.equal(vendor.effects.length, 3)
   })
 })

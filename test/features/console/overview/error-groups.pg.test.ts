@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
+import type { EndingContext } from '../../../../packages/holdfast/src/model/index.ts'
 import { patternSql } from '../../../../packages/holdfast/src/features/jobs/overview/error-pattern.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
@@ -19,12 +20,16 @@ function createVendor() {
       vendor.calls.push(subject)
       if (!vendor.isUp) throw new Error(`request ${crypto.randomUUID()} got 503`)
     },
+    /** Fails the work at once. */
+    callOrFail(this: void, subject: string, { fail }: Pick<EndingContext, 'fail'>) {
+      vendor.calls.push(subject)
+      return vendor.isUp ? undefined : fail(`request ${crypto.randomUUID()} got 503`)
+    },
   }
   const send = job({
     name: 'send',
     input: z.string(),
-    retry: ONCE,
-    run: ({ input }) => vendor.call(input),
+    run: (context) => vendor.callOrFail(context.input, context),
   })
   return { vendor, send }
 }
@@ -174,7 +179,7 @@ test('a repair leaves out a job and a pivot whose only attempt may have taken ef
   for (const group of await rig.groups()) {
     const { outcomes, leftOut } = await rig.repair(
       group,
-      group.hasRuns ? { allowCleanup: true } : {},
+      { allow: ['handled', 'compensated', 'canceled'] },
     )
     assert.deepEqual(leftOut, [group.examples[0]?.id])
     assert.match(outcomes[0]?.lines[0] ?? '', /may have taken effect/)
@@ -183,7 +188,7 @@ test('a repair leaves out a job and a pivot whose only attempt may have taken ef
   assert.deepEqual(vendor.calls.toSorted(), ['pay', 'wire'])
 })
 
-test('failed runs are restarted once their cleanup is confirmed, and rejected runs are no failures', async (t) => {
+test('failed runs are retried once their `onCompensated` is accepted, and rejected runs are no failures', async (t) => {
   const rig = await openRig(t)
   const { vendor } = createVendor()
   const claim = workflow({
@@ -191,7 +196,7 @@ test('failed runs are restarted once their cleanup is confirmed, and rejected ru
     ...BY_ID,
     async run(w, id) {
       if (id.startsWith('fraud')) w.abort('fraud')
-      await w.step('check', () => vendor.call(id), { retry: ONCE })
+      await w.step('check', (context) => vendor.callOrFail(id, context))
     },
     onCompensated() {},
   })
@@ -206,9 +211,9 @@ test('failed runs are restarted once their cleanup is confirmed, and rejected ru
   vendor.isUp = true
 
   const refused = await rig.repair(group)
-  assert.deepEqual([refused.leftOut.toSorted(), refused.outcomes[0]?.needsCleanup], [ids, true])
-  await rig.repair(group, { allowCleanup: true, dryRun: true })
-  assert.deepEqual((await rig.repair(group, { allowCleanup: true })).repaired.toSorted(), ids)
+  assert.deepEqual([refused.leftOut.toSorted(), refused.outcomes[0]?.risks], [ids, ['handled']])
+  await rig.repair(group, { allow: ['handled'], dryRun: true })
+  assert.deepEqual((await rig.repair(group, { allow: ['handled'] })).repaired.toSorted(), ids)
   await worker.settle()
 
   assert.deepEqual(await rig.problems(), [])
@@ -282,10 +287,10 @@ test("a tenant's failing schedule is a problem, and `erase` leaves nothing of it
   assert.deepEqual([await rig.problems(), await rig.groups()], [[], []])
 })
 
-test('a run that has handled the failure of one child is restarted only for the child that ended it', async (t) => {
+test('a run that has handled the failure of one child is retried only for the child that ended it', async (t) => {
   const rig = await openRig(t)
   const { vendor, send } = createVendor()
-  const ship = job({ name: 'ship', input: z.string(), retry: ONCE, run: () => vendor.call('ship') })
+  const ship = job({ name: 'ship', input: z.string(), run: (context) => vendor.callOrFail('ship', context) })
   const order = workflow({
     name: 'order',
     ...BY_ID,
@@ -321,7 +326,7 @@ test('a dismissal only marks its job or run, clears its schedule, and ends with 
   const claim = workflow({
     name: 'claim',
     ...BY_ID,
-    run: (w) => w.step('check', () => vendor.call('a'), { retry: ONCE }),
+    run: (w) => w.step('check', (context) => vendor.callOrFail('a', context)),
   })
   const worker = await rig.start({ jobs: [send], workflows: [claim] })
   await worker.jobs.schedule(send, 'yearly', { input: 'a', cron: '0 0 1 1 *', tenant: 'acme' })
@@ -358,8 +363,8 @@ test('a dismissal only marks its job or run, clears its schedule, and ends with 
     id: sent.id,
   })
   await callConsole(rig.url, 'POST /api/jobs/retry', { ...sent, revision })
-  const plan = await callConsole(rig.url, 'POST /api/workflow/restart', { ...run, dryRun: true })
-  await callConsole(rig.url, 'POST /api/workflow/restart', { ...run, revision: plan.revision })
+  const plan = await callConsole(rig.url, 'POST /api/workflow/retry', { ...run, dryRun: true })
+  await callConsole(rig.url, 'POST /api/workflow/retry', { ...run, revision: plan.revision })
   await worker.settle()
   assert.deepEqual(await rig.problems(), problems)
   assert.partialDeepStrictEqual(await callConsole(rig.url, 'GET /api/job', sent), {

@@ -7,7 +7,6 @@ import { test, type TestContext } from 'node:test'
 import { workflow } from 'holdfast'
 import { startWorker, type WorkerOptions } from 'holdfast/node'
 import { z } from 'zod'
-import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { sendReceipt } from './programs/jobs.ts'
@@ -38,7 +37,7 @@ async function startBilling(t: TestContext) {
   await eventually(
     async () => (await queryOnce(url, `select from hf.job where status = 'scheduled'`)).length > 0,
   )
-  return { url, environment, start, billing }
+  return { url, start }
 }
 
 test('workers with other names or an older version start, and leave the run and its release alone', async (t) => {
@@ -62,27 +61,4 @@ test('workers with other names or an older version start, and leave the run and 
       { name: 'workflow:trial', count: 2 },
     ],
   )
-})
-
-test('`workflows check` leaves out the workflow of another live program, and finds a removed one', async (t) => {
-  const { url, environment, start, billing } = await startBilling(t)
-  const check = async (): Promise<string> => {
-    const { code, out } = await runCli(
-      ['workflows', 'check', 'test/features/jobs/regressions/programs'],
-      environment,
-    )
-    return `${code} ${out}`
-  }
-  const removed = /^1 worker:trial {2}a\n.*not in the service's `workflows`/
-
-  assert.match(await check(), /^0 .*Not checked: trial, which another live worker declares/s)
-
-  await billing.drain()
-  await queryOnce(url, `update hf.job_worker set seen_at = now() - interval '1 minute'`)
-  assert.match(await check(), removed)
-
-  // This is the previous release of the program that is checked.
-  await start({ jobs: [sendReceipt], workflows: [trial] })
-  await eventually(async () => (await queryOnce(url, 'table hf.job_worker')).length === 2)
-  assert.match(await check(), removed)
 })

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { byLevel } from '../../../support/level.ts'
+import { WAYS } from './program.ts'
 import { searchPrograms } from './search.ts'
 
 const combine = (firsts: string[], seconds: string[]): string[] =>
@@ -26,7 +27,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['send'], ['sent', 'not-started', 'too-late']),
       ...combine(['event'], ['taken', 'left over']),
       ...combine(['preview:'], ['renewed', 'retried', 'kept', 'children']),
-      ...'again, grandchild, fee by job, large result, onCompensated, effect caught'.split(', '),
+      ...'again, grandchild, fee by job, fee by refunding job, fee by single job, onFailed, large result, onCompensated, effect caught'.split(', '),
       'several payouts',
       'payout in a child',
     ],
@@ -37,16 +38,14 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['reason'], ['aborted', 'canceled', 'failed', 'refused', 'timeout']),
       ...combine(['cancel'], ['canceled', 'pending', 'too-late']),
       ...combine(['change false in', 'change true in'], ['release 3']),
-      ...combine(
-        ['operator: retry'],
-        ['assume failed', 'assume succeeded', 'repeat', 'in bulk, revived'],
-      ),
-      ...combine(['operator: restart'], ['in bulk, revived', 'confirmed, revived']),
-      ...combine(['refused:'], ['retry in bulk', 'restart in bulk', 'restart confirmed']),
+      ...combine(['run:'], ['assume failed', 'assume succeeded', 'repeat', 'revived']),
+      ...combine(['run: allowing'], ['duplicate', 'compensated', 'handled', 'canceled']),
+      ...combine(['job:'], ['assume succeeded', 'allowing handled']),
       ...'crash, pause, deploy, run failed, run abandoned, child caught, key expired'.split(', '),
     ],
   ],
-  [byLevel({ push: 0, full: 1 }), ['operator: restart confirmed, corrected, revived']],
+  [byLevel({ push: 0, full: 1 }), [
+ 'run: correct', ...combine(['job:'], ['assume failed', 'allowing duplicate', 'allowing canceled']), ...combine(['run by', 'job by'], [...WAYS]),]],
 ]
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {

@@ -20,7 +20,7 @@ import {
   read,
   withoutKey,
 } from '../../host/index.ts'
-import { JOB_STATUSES } from '../../model/index.ts'
+import { JOB_STATUSES, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
 import {
   findJobs,
   type JobPayloads,
@@ -29,7 +29,7 @@ import {
   readPayloads,
   summarySql,
 } from './admin.ts'
-import { type Candidate, changeJobs, type ChangeOptions, explainSkip, type JobAction } from './changes.ts'
+import { type Candidate, changeJobs, type ChangeOptions, explainSkip, type JobAction, REFUSALS } from './changes.ts'
 import { isJobId } from './filter.ts'
 import { type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
@@ -233,10 +233,12 @@ function explainRefusal(
 ): HoldfastError {
   const subject = `the job '${name}' with the ID ${id}`
   if ((seenRevision ?? revision) !== revision) return usage(`${subject} ${HAS_CHANGED}`)
-  const run = parent && ` It belongs to the run of '${parent.name}' with the ID '${parent.runId}'.`
+  const workflow = parent?.name.slice(WORKFLOW_JOB_PREFIX.length)
+  const isLeftToRun = reason === REFUSALS.child
+  const run = isLeftToRun ? ` Use \`holdfast workflows retry ${workflow} ${parent?.runId}\`.` : ''
   return usage(
     `cannot ${verb} ${subject}: its status is ${isCanceled ? 'canceled' : status}`,
-    `${reason ?? 'Its status or its shard was changing. Try again.'}${run ?? ''}`,
+    `${reason ?? 'Its status or its shard was changing. Try again.'}${run}`,
   )
 }
 

@@ -128,11 +128,6 @@ function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
   return failure?.reason === 'canceled' && failure.message.startsWith(CANCELED_BY_PARENT)
 }
 
-/** Returns the risk of a step that has gone on from an outcome which is about to change. */
-function riskOfFollower(entry: Entry): Risk {
-  return hasPivot(entry) ? 'duplicate' : 'handled'
-}
-
 /** True for a step that has thrown in its only attempt, which version 0.3 has stored as an ordinary failure. */
 function hasThrownOnce({ kind, step }: Entry): boolean {
   const { failures, code = 'HF_FAIL_REQUESTED', retryAtMs } = step.setback ?? {}
@@ -319,10 +314,12 @@ class RepairPlanner {
     const followers = this.#standing.filter((each) =>
       entry.step.state === 'failed' ? mayReplace(each, entry) : follows(each, entry),
     )
-    const follower = followers.find(hasPivot) ?? followers[0]
+    // The pivot of `pay:2` pays for another item than `pay:1`.
+    const pivot = followers.find((each) => hasPivot(each) && stepGroupOf(each.name) !== stepGroupOf(entry.name))
+    const follower = pivot ?? followers[0]
     if (follower !== undefined)
       this.#addRisk(
-        riskOfFollower(follower),
+        pivot === undefined ? 'handled' : 'duplicate',
         `may have acted on the outcome of '${entry.name}' in step '${follower.name}'`,
       )
     return true
@@ -534,7 +531,7 @@ class RepairPlanner {
     })
     const handler = handlers.find(hasPivot) ?? handlers[0]
     if (handler !== undefined)
-      this.#addRisk(riskOfFollower(handler), `ran step '${handler.name}' after '${failed.name}' had failed`)
+      this.#addRisk(hasPivot(handler) ? 'duplicate' : 'handled', `ran step '${handler.name}' after '${failed.name}' had failed`)
   }
 
   #reopenChildren(entry: Entry, known: Children): void {

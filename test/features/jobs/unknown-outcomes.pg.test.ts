@@ -1,0 +1,87 @@
+/**
+ * What the application and an operator can do with a job that may have taken effect, or that has failed.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { job } from 'holdfast'
+import { z } from 'zod'
+import { queryOnce } from '../../support/postgres-cluster.ts'
+import { startRepairs } from '../workflows/repair-rig.ts'
+
+test('a job with one attempt', async (t) => {
+  const ledger: string[] = []
+  const pay = job({
+    name: 'pay',
+    input: z.string(),
+    result: z.string(),
+    retry: { maxAttempts: 1 },
+    onDuplicate: 'ignore-until-finished',
+    run({ input, fail, retryAfter, attempt }) {
+      ledger.push(`sent ${input}`)
+      if (attempt > 1) return input === 'key' ? retryAfter('1h') : 'receipt'
+      if (input === 'declined') return fail('declined')
+      throw new Error('504')
+    },
+    onFailed: ({ input }) => void (input === 'declined' || ledger.push(`refunded ${input}`)),
+  })
+  await using app = await startRepairs([], [pay])
+  const { jobs } = app.worker
+  const settle = () => app.worker.settle({ timeout: '60s' })
+  async function start(input: string): Promise<string> {
+    ledger.length = 0
+    const { id } = await jobs.enqueue(pay, input, { uniqueKey: input })
+    await settle()
+    return id
+  }
+  const reasonOf = async (...request: Parameters<typeof jobs.retry>) =>
+    (await jobs.retry(...request)).reasons[0]?.reason ?? ''
+
+  await t.test('is recorded as succeeded, with a result and an audit entry', async () => {
+    const id = await start('a')
+    assert.match(await app.cli(`jobs retry pay ${id} --assume=succeeded`), /needs --reason/)
+    await app.cli(`jobs retry pay ${id} --assume=succeeded --result="r7" --reason=paid`)
+    assert.partialDeepStrictEqual(await jobs.get(pay, id), { status: 'completed', result: 'r7' })
+    assert.deepEqual(await queryOnce(app.url, 'select action, reason from hf.audit'), [
+      { action: 'retry assume="succeeded"', reason: 'paid' },
+    ])
+    assert.match(await app.cli(`jobs retry pay ${id} --assume=failed --reason=no`), /not parked/)
+    assert.deepEqual(ledger, ['sent a'])
+  })
+
+  await t.test('is refunded only after an operator has recorded its failure', async () => {
+    const id = await start('b')
+    assert.deepEqual(ledger, ['sent b'])
+    await app.cli(`jobs retry pay ${id} --assume=failed --reason=unpaid`)
+    await settle()
+    assert.deepEqual(ledger, ['sent b', 'refunded b'])
+    assert.match(await reasonOf(pay, { id }), /pass `--allow handled`/)
+  })
+
+  await t.test('takes its unique key back when it is retried', async () => {
+    const id = await start('key')
+    await jobs.retry(pay, id, { allow: ['duplicate'] })
+    await settle()
+    assert.equal((await jobs.enqueue(pay, 'key', { uniqueKey: 'key' })).id, id)
+  })
+
+  await t.test('is too late to cancel, and is then retried only if that is named', async () => {
+    for (const [input, risk] of [['c', 'duplicate'], ['declined', 'handled']] as const) {
+      const id = await start(input)
+      assert.equal(await jobs.cancel(pay, id), 'too-late')
+      assert.match(await reasonOf(pay, { id }, { allow: [risk] }), /pass `--allow canceled`/)
+      await jobs.retry(pay, id, { allow: [risk, 'canceled'] })
+      await settle()
+      assert.equal((await jobs.get(pay, id))?.status, 'completed')
+    }
+  })
+
+  await t.test('is not repeated if version 0.3 has stored its error as a failure', async () => {
+    const id = await start('d')
+    await queryOnce(app.url, `update hf.job set status = 'failed', error_code = 'HF_HANDLER_FAILED', expires_at = now() + interval '1 day' where id = '${id}'`)
+    assert.match(await reasonOf(pay, { id }), /pass `--allow duplicate`/)
+  })
+
+  await t.test('refuses a risk that does not exist', () =>
+    // @ts-expect-error This was a risk of version 0.3.
+    assert.rejects(jobs.retry(pay, { status: 'failed' }, { allow: ['cleanup'] }), /must name one of/))
+})
