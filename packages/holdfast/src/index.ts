@@ -77,7 +77,6 @@ export {
   type Schedule,
   type ScheduleContext,
   type SchedulePrepareContext,
-  type TransactionFunction,
   type TransactionOf,
   type Schema,
   type Service,

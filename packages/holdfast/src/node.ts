@@ -46,6 +46,7 @@ export type {
   CredentialsSource,
   ExternalCredentials,
   IssuedCredentials,
+  TransactionFunction,
 } from './model/index.ts'
 export type { ServiceSnapshot } from './host/metrics/index.ts'
 export type {

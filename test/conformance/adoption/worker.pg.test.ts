@@ -138,7 +138,7 @@ test('a worker without work and a job without its declaration are refused', asyn
   )
   await assert.rejects(
     holdfast
-      .in({ query: async () => assert.fail() })
+      .in({ '~schema': 'hf', query: async () => assert.fail() })
       .jobs.enqueue<string>({ name: 'welcome' }, 'ada'),
     /pass the declaration of 'welcome'/,
   )

@@ -1,4 +1,4 @@
-/** The option `db` commits exactly once with every client. `examples/recipes/prisma` runs the same suite for Prisma. */
+/** The option `db` commits exactly once with every client. */
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { testFaults } from '../../support/own-clients/faults-suite.ts'
 

@@ -1,8 +1,8 @@
 /** `db` as a function that runs a callback in a transaction. `situations.pg.test.ts` has it with every library. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { contract, event, job, subscribe, type TransactionFunction, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { contract, event, job, subscribe, workflow } from 'holdfast'
+import { startWorker, type TransactionFunction } from 'holdfast/node'
 import type { Knex } from 'knex'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -20,20 +20,22 @@ after(() => own.close())
 const knex = own.db as Knex
 
 const takeOrders = async (): Promise<unknown[]> =>
-  (await queryOnce(url, 'delete from orders returning id')).map(({ id }) => id)
+  (await queryOnce<{ id: string }>(url, 'delete from orders returning id')).map(({ id }) => id)
+
+const forTenant: TransactionFunction<Knex.Transaction> = (work, { tenant = 'none' }) =>
+  knex.transaction(async (tx) => {
+    await tx.raw(`select set_config('app.tenant', ?, true)`, [tenant])
+    await work(tx, knex)
+  })
+
+const record = (tx: Knex.Transaction, kind: string) =>
+  tx.raw(`insert into orders (id) values (? || ' for ' || current_setting('app.tenant'))`, [kind])
 
 test('each kind of work tells the function its tenant', async (t) => {
-  const db: TransactionFunction<Knex.Transaction> = (work, { tenant = 'none' }) =>
-    knex.transaction(async (tx) => {
-      await tx.raw(`select set_config('app.tenant', ?, true)`, [tenant])
-      await work(tx, knex)
-    })
-  const record = (tx: Knex.Transaction, kind: string) =>
-    tx.raw(`insert into orders (id) values (? || ' for ' || current_setting('app.tenant'))`, [kind])
   const { placed } = contract('shop', { placed: event({ payload: z.string() }) })
   const place = job({
     name: 'place',
-    db,
+    db: forTenant,
     run: ({ complete }) =>
       complete(async ({ tx, emit }) => {
         await record(tx, 'job')
@@ -42,13 +44,13 @@ test('each kind of work tells the function its tenant', async (t) => {
   })
   const flow = workflow({
     name: 'flow',
-    db,
+    db: forTenant,
     id: String,
     run: (w) => w.transaction('record', async ({ tx }) => void (await record(tx, 'step'))),
   })
   const listener = subscribe(placed, async ({ tx }) => void (await record(tx, 'event')), {
     subscriber: 'listener',
-    db,
+    db: forTenant,
   })
   const worker = await startWorker({
     jobs: [place],
@@ -95,13 +97,15 @@ test('O5: nothing commits if the function joins an enclosing transaction', async
   assert.deepEqual(await takeOrders(), [])
 })
 
+const ignoring: TransactionFunction<unknown> = (work) =>
+  knex.transaction((tx) => work(tx, knex).catch(() => {}))
+
+const twice: TransactionFunction<unknown> = async (work, context) => {
+  await ignoring(work, context)
+  await ignoring(work, context)
+}
+
 test('O5: nothing commits if the function ignores the error of the callback, or calls it again', async () => {
-  const once: TransactionFunction<unknown> = (work) =>
-    knex.transaction((tx) => work(tx, knex).catch(() => {}))
-  const twice: TransactionFunction<unknown> = async (work, context) => {
-    await once(work, context)
-    await once(work, context)
-  }
   let calls = 0
 
   const failing = transact(twice, async (tx) => {

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import type { NodePgDatabase } from 'drizzle-orm/node-postgres'
 import {
   contract,
+  type Dependency,
   dependency,
   type HandlerExecutor,
   job,
@@ -13,6 +14,7 @@ import {
   type TransactionOf,
   workflow,
 } from 'holdfast'
+import type { TransactionFunction } from 'holdfast/node'
 import type { Knex } from 'knex'
 import type { Kysely, Transaction as KyselyTransaction } from 'kysely'
 import { Pool, type PoolClient } from 'pg'
@@ -44,7 +46,10 @@ export const TYPES: [
   IsSame<TransactionOf<Sql>, TransactionSql>,
   IsSame<TransactionOf<postgres4.Sql>, postgres4.TransactionSql>,
   IsSame<TransactionOf<() => Promise<DataSource>>, EntityManager>,
-] = [true, true, true, true, true, true, true, true, true, true]
+  IsSame<TransactionOf<TransactionFunction<PoolClient>>, PoolClient>,
+  IsSame<TransactionOf<() => TransactionFunction<PoolClient>>, PoolClient>,
+  IsSame<TransactionOf<Dependency<TransactionFunction<PoolClient>>>, PoolClient>,
+] = [true, true, true, true, true, true, true, true, true, true, true, true, true]
 
 const pool = dependency('pool', () => new Pool())
 const usePool = (tx: PoolClient): void => void tx
@@ -58,7 +63,13 @@ const credit = job({
   onFailed: ({ tx }) => usePool(tx),
 })
 
+const inTransaction: TransactionFunction<PoolClient> = () => assert.fail()
+const useManager = (tx: EntityManager): void => void tx
+
 export const DECLARATIONS: readonly unknown[] = [
+  job({ name: 'function', db: inTransaction, run: ({ read }) => read(usePool) }),
+  // @ts-expect-error -- The function determines the type of `tx`.
+  job({ name: 'function', db: inTransaction, run: ({ read }) => read(useManager) }),
   job({ name: 'plain', run: ({ read }) => read((tx: HandlerExecutor) => tx) }),
   job(shop, sql(), { name: 'own', db: () => new Pool(), run: ({ read }) => read(usePool) }),
   workflow({

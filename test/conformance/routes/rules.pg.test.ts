@@ -25,6 +25,13 @@ const receipt = job({ name: 'receipt', input: z.string() })
 const outcomeOf = ({ status, isReplayed }: Received): string =>
   `${status}${isReplayed ? ' replayed' : ''}`
 
+/** Calls `runOnce` with a new client, as a process that has just started does. */
+const isReplayedIn = (db: object, key: string): Promise<boolean> =>
+  transact(db, async (tx) => {
+    const client = connect({ environment: {} }).in(Object(tx))
+    return (await client.runOnce(key, async () => null)).isReplayed
+  })
+
 /** Starts a proxy that can cut a connection after the server has committed. */
 async function startProxy(url: string) {
   const target = new URL(url)
@@ -184,17 +191,15 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
 
     test('a process that only calls `runOnce` deletes expired keys too', async () => {
-      const isReplayed = (key: string): Promise<boolean> =>
-        transact(own.db, async (tx) => {
-          const client = connect({ environment: {} }).in(Object(tx))
-          return (await client.runOnce(key, async () => null)).isReplayed
-        })
-      await isReplayed('old')
+      await isReplayedIn(own.db, 'old')
       await queryOnce(url, `update hf.inbox set created_at = created_at - interval '367 days'`)
 
-      await isReplayed('recent')
+      await isReplayedIn(own.db, 'recent')
 
-      assert.deepEqual([await isReplayed('recent'), await isReplayed('old')], [true, false])
+      assert.deepEqual(
+        [await isReplayedIn(own.db, 'recent'), await isReplayedIn(own.db, 'old')],
+        [true, false],
+      )
     })
 
     // The remaining rules do not depend on the library.

@@ -7,7 +7,7 @@ import { connect } from 'holdfast/node'
 import { articles, buildBlog } from '../../support/read-model/system.ts'
 
 // The warning precedes the first statement.
-const noDatabase = { query: () => Promise.reject(new Error('no database')) }
+const noDatabase = { '~schema': 'hf', query: () => Promise.reject(new Error('no database')) }
 
 const emitTwice = async (freshness: 'primary' | 'read-your-writes'): Promise<void> => {
   const events = connect({ system: buildBlog({ freshness }).backend })

@@ -8,7 +8,7 @@ import { referTo } from './driver.ts'
 import { database, defaults, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
-const jobs = holdfast.in({ query: () => assert.fail('a statement was sent') }).jobs
+const jobs = holdfast.in({ '~schema': 'hf', query: () => assert.fail('a statement was sent') }).jobs
 const input = { label: 'a', key: 'k' }
 
 for (const [options, message] of [

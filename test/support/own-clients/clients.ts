@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { promisify } from 'node:util'
-import { Pool, type PoolClient } from 'pg'
+import nodePostgres, { type Pool, type PoolClient } from 'pg'
 import type { OpenClient, OwnClient, Way } from './own-client.ts'
 
 /** Spoils booleans, integers, JSON and floats. */
@@ -27,7 +27,7 @@ async function drain(rows: AsyncIterable<unknown>): Promise<void> {
 }
 
 function openPool(url: string, max = 4): Pool {
-  return new Pool({ connectionString: url, max, types }).on('error', ignore)
+  return new nodePostgres.Pool({ connectionString: url, max, types }).on('error', ignore)
 }
 
 const pg: OwnClient = {
@@ -230,6 +230,9 @@ const drizzle = (driver: OwnClient): OwnClient => ({
   },
 })
 
+/** An extension of Prisma that changes nothing. */
+const $allOperations = ({ args, query }: { args: unknown; query: Function }) => query(args)
+
 /** Most applications extend their client, which wraps it in a proxy. */
 const prisma: OwnClient = {
   name: 'Prisma',
@@ -238,13 +241,12 @@ const prisma: OwnClient = {
     const { PrismaPg } = await import('@prisma/adapter-pg')
     const [major = 0, minor = 0] = Prisma.prismaVersion.client.split('.').map(Number)
     const config = { connectionString: url, max: poolSize }
-    const pool = major < 6 ? new Pool(config) : undefined
+    const pool = major < 6 ? new nodePostgres.Pool(config) : undefined
     const base = new PrismaClient({
       adapter: new PrismaPg(pool ?? config),
       // Holdfast must replace these limits with its own.
       transactionOptions: { maxWait: 1, timeout: 1 },
     })
-    const $allOperations = ({ args, query }: { args: unknown; query: Function }) => query(args)
     const db = base.$extends({ query: { $allOperations } })
     const nestedWrite: Way = async (tx = db, id) => {
       const connectOrCreate = [id, `${id} b`].map((each) => ({
@@ -336,9 +338,10 @@ const prismaEngine: OwnClient = {
         },
       },
     }
+    const { _requestHandler: handler, _engine: engine } = shared
     const methodsOf = (transaction?: { kind: 'itx'; id: string }) => {
       const request = async (query: string, values: unknown[]) =>
-        shared._requestHandler.request({
+        handler.request({
           transaction,
           protocolQuery: { query: { arguments: { query, values } } },
         })
@@ -355,12 +358,12 @@ const prismaEngine: OwnClient = {
       ...methodsOf(),
       $connect: ignore,
       async $transaction(work: (tx: object) => Promise<unknown>) {
-        const info = await shared._engine.transaction('start', {}, {})
+        const info = await engine.transaction('start', {}, {})
         try {
           await work(methodsOf({ kind: 'itx', ...info }))
-          await shared._engine.transaction('commit', {}, info)
+          await engine.transaction('commit', {}, info)
         } catch (error) {
-          await shared._engine.transaction('rollback', {}, info).catch(ignore)
+          await engine.transaction('rollback', {}, info).catch(ignore)
           throw error
         }
       },

@@ -10,8 +10,8 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomUUID } from 'node:crypto'
 import { after, describe, mock, test } from 'node:test'
-import { job, type TransactionFunction } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job } from 'holdfast'
+import { startWorker, type TransactionFunction } from 'holdfast/node'
 import { Hono } from 'hono'
 import pg from 'pg'
 import { nest, type OpenClient, ORDERS, type OwnClient, type Way } from './own-client.ts'
@@ -19,15 +19,15 @@ import { nest, type OpenClient, ORDERS, type OwnClient, type Way } from './own-c
 /** What a situation's callback can do. */
 interface Actions {
   /** Inserts an order. Its ID must be stored once if the transaction is reported as committed. */
-  write(id: string): Promise<unknown>
+  readonly write: (id: string) => Promise<unknown>
   /** Like `write`, for work whose end the callback does not wait for. It may also be missing. */
-  writeOptional(id: string): Promise<unknown>
-  run(text: string): Promise<unknown>
-  nest(work: (nested: Actions) => Promise<unknown>): Promise<unknown>
+  readonly writeOptional: (id: string) => Promise<unknown>
+  readonly run: (text: string) => Promise<unknown>
+  readonly nest: (work: (nested: Actions) => Promise<unknown>) => Promise<unknown>
   /** Starts work without waiting for it. The check does wait. */
-  detach(work: Promise<unknown>): Promise<unknown>
+  readonly detach: (work: Promise<unknown>) => Promise<unknown>
   /** Lets the transaction time out, and resolves after its outcome has been reported. */
-  timeOut(): Promise<void>
+  readonly timeOut: () => Promise<void>
   /** Resolves after the outcome has been reported. */
   readonly reported: Promise<void>
   /** Counts the calls of the callback, from 1. */
@@ -159,8 +159,8 @@ function toFunction(own: OpenClient): TransactionFunction<unknown> {
 }
 
 /**
- * `url` leads to an empty database. Without `isExhaustive`, each situation takes turns among the combinations of an entry
- * point and a form of `db`.
+ * `url` leads to an empty database. Without `isExhaustive`, each client meets each situation once. The ways, the entry
+ * points and the forms of `db` then take turns.
  */
 export async function testSituations(
   clients: readonly OwnClient[],
@@ -197,7 +197,7 @@ export async function testSituations(
       // The limit of a route is fixed, so the test fires its timer.
       const { mock: timers } = mock.method(globalThis, 'setTimeout')
       const expire = (): void =>
-         timers.calls
+        timers.calls
           .findLast(({ arguments: [, ms = 0] }) => ms > 6_000 && ms < 30_000 && ms % 1 !== 0)
           ?.arguments[0]()
       const app = new Hono().onError((_, c) => c.body(null, 500))
@@ -270,21 +270,26 @@ export async function testSituations(
     [false, true].map((isFunction) => ({ entryName, entry, isFunction })),
   )
 
+  const select = <T>(items: readonly T[], turn: number): readonly T[] =>
+    items.filter((_, index) => isExhaustive || index === turn % items.length)
+
   describe('situations', () => {
     after(() => Promise.all([worker.drain(), pool.end()]))
 
-    for (const client of clients)
+    for (const [clientIndex, client] of clients.entries())
       describe(client.name, async () => {
         const own = await client.open(url, { poolSize: 1 })
         after(() => own.close())
 
-        for (const [wayIndex, [wayName, way]] of Object.entries(own.ways).entries())
-          for (const [index, name] of Object.keys(SITUATIONS).entries())
-            for (const [turn, { entryName, entry, isFunction }] of combinations.entries()) {
-              if (!isExhaustive && (wayIndex + index) % combinations.length !== turn) continue
+        const ways = Object.entries(own.ways)
+        for (const [index, name] of Object.keys(SITUATIONS).entries())
+          for (const [wayName, way] of select(ways, index))
+            for (const { entryName, entry, isFunction } of select(
+              combinations,
+              clientIndex + index,
+            ))
               test(`${name}, with ${wayName} in ${entryName}${isFunction ? ' and a function' : ''}`, () =>
                 check(own, way, name, entry, isFunction))
-            }
       })
   })
 }

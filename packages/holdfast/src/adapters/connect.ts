@@ -93,8 +93,8 @@ export function interceptConnect(find: typeof findTestDatabase): void {
  * Returns a client that starts and manages the work of workers in other processes. It connects at the first call that
  * needs a connection, and creates Holdfast's tables if no worker has yet. An idle client does not keep a script alive.
  *
- * Its calls throw HF_CONFIG_INVALID if there is no database or a worker would refuse it, and HF_MIGRATION_FAILED if the tables must be migrated
- * and the role may not do that (effect none).
+ * Its calls throw HF_CONFIG_INVALID if there is no database or a worker would refuse it, and HF_MIGRATION_FAILED if the
+ * tables must be migrated and the role may not do that (effect none).
  *
  * @example
  * const welcome = job({ name: 'welcome', input: z.email() })

@@ -29,10 +29,10 @@ for (const cause of ['a timeout', 'a promise that rejects'])
       const connectOrCreate = ids.map((id) => ({ where: { id: `${id} ${calls}` }, create: { id } }))
       return Object(tx).batches.create({ data: { id: 'batch', orders: { connectOrCreate } } })
     }
+    const hasBegun = async () =>
+      (await queryOnce(url, 'select from inserts where is_called')).length > 0
     async function rejectOnce(): Promise<void> {
       if (calls > 1 || cause === 'a timeout') return
-      const hasBegun = async () =>
-        (await queryOnce(url, 'select from inserts where is_called')).length > 0
       await outside(() => eventually(hasBegun, 'the write has begun'))
       throw new RangeError('not yet')
     }
@@ -59,7 +59,9 @@ for (const cause of ['a timeout', 'a promise that rejects'])
 
     assert.deepEqual([(await worker.jobs.get(credit, id))?.status, calls], ['completed', 2])
     assert.deepEqual(
-      (await queryOnce(url, 'select id from orders order by id')).map((row) => row['id']),
+      (await queryOnce<{ id: string }>(url, 'select id from orders order by id')).map(
+        (row) => row.id,
+      ),
       ids,
     )
   })

@@ -45,6 +45,15 @@ export function openNestedError(): HoldfastError {
   })
 }
 
+/** Creates the error for a transaction that has been committed or rolled back, or was never begun. */
+export function notOpenError(library: string, cause?: unknown): HoldfastError {
+  return new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
+    detail: `the ${library} transaction has ended or has not begun`,
+    fix: 'Use a transaction only between its BEGIN and its end, and await each call before the callback returns. After a rollback to a savepoint, call `holdfast.in` again.',
+    cause,
+  })
+}
+
 /** Makes every COMMIT fail until `allowCommit`. */
 export async function forbidCommit(executor: Executor): Promise<void> {
   await executor.query(DECLARE, [])

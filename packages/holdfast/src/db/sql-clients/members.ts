@@ -6,6 +6,8 @@
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 
+// oxlint-disable typescript/no-unnecessary-type-parameters -- The caller of `method` or `optional` declares a member's type.
+
 type Method = (...args: never[]) => unknown
 
 /** Returns the member at the end of `path`, or `undefined` if any part of it is missing. */

@@ -23,16 +23,13 @@ import {
   allowCommit,
   EndedByCallbackError,
   explainCommit,
+  notOpenError,
   openNestedError,
 } from './commit-guard.ts'
 import { runStatement } from './executor.ts'
-import {
-  findLibrary,
-  LIBRARY_NAMES,
-  openWithPrismaLimits,
-  PrismaLimitsError,
-} from './libraries/index.ts'
-import { type ClientLimits, type Library, notOpenError } from './library.ts'
+import { findLibrary, LIBRARY_NAMES } from './find-library.ts'
+import { openWithPrismaLimits, PrismaLimitsError } from './libraries/prisma.ts'
+import type { ClientLimits, Library } from './library.ts'
 import { StatementGate } from './statement-gate.ts'
 
 /** A transaction that `db` has opened. */

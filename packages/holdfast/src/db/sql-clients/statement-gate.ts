@@ -1,7 +1,6 @@
 /** Decides about each statement of a transaction that Holdfast has opened (O1 and O4 in `open-transaction.ts`). */
-import { EndedByCallbackError, openNestedError } from './commit-guard.ts'
+import { EndedByCallbackError, notOpenError, openNestedError } from './commit-guard.ts'
 import { listControls } from './control-statements.ts'
-import { notOpenError } from './library.ts'
 
 /** The gate also sees the savepoints of Holdfast's own transaction. */
 const OWN_SAVEPOINT = /^rollback to savepoint hf_/

@@ -25,6 +25,7 @@ function driverLibraryOf(value: unknown): Library {
   return [postgresJs, pglite].find((each) => each.kindOf(driver) !== undefined) ?? pg
 }
 
+/** Delegates to the library of the driver. */
 export const drizzle: Library = {
   name: NAME,
   kindOf: (value) => driverLibraryOf(value).kindOf(driverOf(value)),

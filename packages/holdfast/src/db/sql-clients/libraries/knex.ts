@@ -1,5 +1,6 @@
-/** Knex. */
-import { type Callback, guardMethod, kindIf, type Library, notOpenError } from '../library.ts'
+/** Knex. A transaction is an instance whose client always returns the same connection. */
+import { notOpenError } from '../commit-guard.ts'
+import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, member, method } from '../members.ts'
 import { gateConnection, pgSender } from './pg.ts'
 
@@ -16,6 +17,7 @@ const CLIENT = {
 
 const TRANSACTION = { ...CLIENT, isCompleted: method<() => unknown>() }
 
+/** Holdfast's statements go to the `pg` connection of the transaction. */
 export const knex: Library = {
   name: NAME,
   kindOf: (value) =>

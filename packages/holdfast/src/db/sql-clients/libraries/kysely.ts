@@ -1,5 +1,6 @@
 /** Kysely. It queues the statements of a transaction, but its COMMIT and ROLLBACK bypass that queue. */
-import { assertMayConnect, type Callback, kindIf, type Library, notOpenError } from '../library.ts'
+import { notOpenError } from '../commit-guard.ts'
+import { assertMayConnect, type Callback, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, replaceMethod } from '../members.ts'
 import type { StatementGate } from '../statement-gate.ts'
 import { PROBE, TransactionWatch } from '../transaction-watch.ts'
@@ -48,6 +49,7 @@ const observed = new WeakMap<object, Observed>()
 const executorOf = (value: unknown): typeof EXECUTOR =>
   expectMembers(NAME, expectMembers(NAME, value, CLIENT).getExecutor(), EXECUTOR)
 
+/** Holdfast's statements join the queue of the transaction, and bypass the plugins. */
 export const kysely: Library = {
   name: NAME,
   kindOf: (value) =>

@@ -1,6 +1,7 @@
 /** `pg`. TypeORM, Knex, Sequelize and Drizzle also run on its connections, and use its sender and its gate. */
 import { isDetached } from '../../transaction-context.ts'
-import { guardMethod, kindIf, type Library, notOpenError, type Send } from '../library.ts'
+import { notOpenError } from '../commit-guard.ts'
+import { guardMethod, kindIf, type Library, type Send } from '../library.ts'
 import {
   expectMembers,
   hasMethods,
@@ -57,6 +58,7 @@ const checks = new WeakMap<object, (text: string) => void>()
 
 const ignore = (): void => undefined
 
+/** A client is a pool, and a transaction is one connection after BEGIN. */
 export const pg: Library = {
   name: 'pg',
   kindOf: (value) => kindIf(hasMethods(value, 'query'), member(value, 'totalCount') === undefined),
@@ -83,7 +85,7 @@ export const pg: Library = {
     ignoreErrorEvents(client)
     gateConnection('pg', client, gate, () => isHeld)
     // The pool assigns a new `release` at each checkout.
-    replaceMethod(client, 'release', (release, isBroken) => {
+    replaceMethod<'release', typeof client.release>(client, 'release', (release, isBroken) => {
       const isOpen = !gate.hasEnded
       isHeld = false
       gate.end()

@@ -1,6 +1,7 @@
 /** PGlite. Holdfast can join its transactions, but cannot open them, because a worker cannot share its only connection. */
 import { HoldfastError } from '../../../base/errors/index.ts'
-import { kindIf, type Library, notOpenError } from '../library.ts'
+import { notOpenError } from '../commit-guard.ts'
+import { kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, method } from '../members.ts'
 
 type Result = { readonly rows: unknown; readonly affectedRows: unknown }
@@ -17,6 +18,7 @@ function refuse(): never {
   })
 }
 
+/** Supports only `holdfast.in(tx)`. */
 export const pglite: Library = {
   name: 'PGlite',
   kindOf: (value) => kindIf(hasMethods(value, 'query', 'exec'), hasMethods(value, 'rollback')),

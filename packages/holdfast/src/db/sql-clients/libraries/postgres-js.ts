@@ -14,6 +14,7 @@
  */
 import { assert, HoldfastError } from '../../../base/errors/index.ts'
 import { processState } from '../../../base/world/index.ts'
+import { notOpenError } from '../commit-guard.ts'
 import { listControls } from '../control-statements.ts'
 import {
   assertMayConnect,
@@ -21,7 +22,6 @@ import {
   type GatedTransaction,
   kindIf,
   type Library,
-  notOpenError,
   type Send,
 } from '../library.ts'
 import {
@@ -118,6 +118,7 @@ const { scopes, watches, backends, nestedScopes, observed, guarded, ending, chec
     ownQueries: new WeakMap<object, () => void>(),
   }))
 
+/** A client is the root `sql`, and a transaction is the `sql` that `begin` provides. */
 export const postgresJs: Library = {
   name: NAME,
   kindOf: (value) => kindIf(hasMethods(value, 'unsafe', 'typed'), !hasMethods(value, 'end')),

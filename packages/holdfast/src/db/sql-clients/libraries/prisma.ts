@@ -10,6 +10,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterMicrotasks } from '../../../base/world/index.ts'
+import { notOpenError } from '../commit-guard.ts'
 import { hasEnding } from '../control-statements.ts'
 import {
   assertMayConnect,
@@ -17,7 +18,6 @@ import {
   type ClientLimits,
   kindIf,
   type Library,
-  notOpenError,
   type Send,
 } from '../library.ts'
 import {
@@ -107,6 +107,7 @@ export function openWithPrismaLimits<T>(limits: ClientLimits, open: () => T): T 
   return opening.run({ limits, isApplied: false }, open)
 }
 
+/** A transaction is an interactive one, in which Holdfast's statements are raw queries. */
 export const prisma: Library = {
   name: NAME,
   kindOf: (value) => kindIf(hasMethods(value, '$queryRawUnsafe'), !hasMethods(value, '$connect')),

@@ -1,5 +1,6 @@
 /** Sequelize 6. */
-import { type Callback, guardMethod, kindIf, type Library, notOpenError } from '../library.ts'
+import { notOpenError } from '../commit-guard.ts'
+import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, optional } from '../members.ts'
 import { gateConnection, pgSender } from './pg.ts'
 
@@ -32,6 +33,7 @@ interface Nested {
   readonly savepoints: { push: (nested: Nested) => void }
 }
 
+/** Holdfast's statements go to the `pg` connection of the transaction. */
 export const sequelize: Library = {
   name: NAME,
   kindOf(value) {

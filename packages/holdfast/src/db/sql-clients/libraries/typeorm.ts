@@ -1,5 +1,6 @@
 /** TypeORM. A client is a `DataSource`, and a transaction is an `EntityManager` or its `QueryRunner`. */
-import { type Callback, guardMethod, kindIf, type Library, notOpenError } from '../library.ts'
+import { notOpenError } from '../commit-guard.ts'
+import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, optional } from '../members.ts'
 import { gateConnection, isInTransaction, pgSender } from './pg.ts'
 
@@ -30,6 +31,7 @@ const RUNNER = {
 
 const runnerOf = (value: unknown): unknown => member(value, 'queryRunner') ?? value
 
+/** Holdfast's statements go to the `pg` connection of the `QueryRunner`. */
 export const typeorm: Library = {
   name: NAME,
   kindOf(value) {
