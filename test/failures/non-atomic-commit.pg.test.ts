@@ -5,11 +5,13 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { command, contract, service, sql, system } from 'holdfast'
+import { command, contract, job, service, sql, system } from 'holdfast'
+import { connect } from 'holdfast/node'
+import { Hono } from 'hono'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
-import { Client } from 'pg'
+import { Client, Pool } from 'pg'
 import { z } from 'zod'
 import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
@@ -129,4 +131,30 @@ test('a service refuses to start with a writable foreign table', async (t) => {
     message: /'orders'.* foreign table.*: remote_payment \(as postgres\)/,
     fix: /updatable 'false'/,
   })
+})
+
+test('`connect` refuses a database with a writable foreign table, in each kind of call', async (t) => {
+  const url = await freshPostgresUrl('core')
+  await queryOnce(url, foreignTableSql(url))
+  const db = new Pool({ connectionString: url })
+  const holdfast = connect({ pool: db })
+  const tx = await db.connect()
+  t.after(async () => {
+    tx.release()
+    await holdfast.close()
+    await db.end()
+  })
+  const pay = job({ name: 'pay', input: z.string() })
+  const refusal = { code: 'HF_CONFIG_INVALID', message: /foreign table.*: remote_payment/ }
+  const app = new Hono().post('/', async (c) => {
+    const response = holdfast.respondOnce(c, { db, caller: 'ada' }, () => assert.fail('it ran'))
+    await assert.rejects(response, refusal)
+    return c.body(null, 204)
+  })
+
+  await assert.rejects(holdfast.jobs.enqueue(pay, 'p1'), refusal)
+  await tx.query('begin')
+  await assert.rejects(holdfast.in(tx).jobs.enqueue(pay, 'p1'), refusal)
+  await tx.query('rollback')
+  assert.equal((await app.request('/', { method: 'POST' })).status, 204)
 })
