@@ -29,6 +29,12 @@ type Query = (
   params?: readonly unknown[],
 ) => Promise<{ readonly rows: unknown; readonly rowCount: unknown }>
 
+/** A client that has been taken from a pool. */
+export interface PooledClient {
+  readonly query: Query
+  readonly release: (isBroken?: boolean | Error) => void
+}
+
 const CLIENT = {
   query: method<Query>(),
   on: method<(event: 'error', listener: () => void) => void>(),
@@ -43,7 +49,7 @@ const CLIENT = {
   pipeline: optional<boolean>(),
 }
 
-const POOLED_CLIENT = { ...CLIENT, release: method<(isBroken?: boolean | Error) => void>() }
+const POOLED_CLIENT = { ...CLIENT, release: method<PooledClient['release']>() }
 
 const POOL = { connect: method<() => Promise<unknown>>() }
 
@@ -85,7 +91,7 @@ export const pg: Library = {
     ignoreErrorEvents(client)
     gateConnection('pg', client, gate, () => isHeld)
     // The pool assigns a new `release` at each checkout.
-    replaceMethod<'release', typeof client.release>(client, 'release', (release, isBroken) => {
+    replaceMethod<'release', PooledClient['release']>(client, 'release', (release, isBroken) => {
       const isOpen = !gate.hasEnded
       isHeld = false
       gate.end()
@@ -103,7 +109,7 @@ export const pg: Library = {
 }
 
 /** Takes a client from a pool. */
-export async function checkOut(pool: unknown): Promise<typeof POOLED_CLIENT> {
+export async function checkOut(pool: unknown): Promise<PooledClient> {
   const client = await expectMembers('pg', pool, POOL).connect()
   return ignoreErrorEvents(expectMembers('pg', client, POOLED_CLIENT))
 }
