@@ -142,7 +142,9 @@ export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
         : work(undefined),
     prepare(subject, executor) {
       if (inTest() !== undefined || tables.isCurrent(subject)) return undefined
-      return own.isAvailable ? tables.prepare(subject, executor) : tables.verify(executor)
+      return own.isAvailable
+        ? tables.prepare(subject, executor)
+        : tables.verify(executor, 'application')
     },
     onTelemetry(_subject, event) {
       findSimulatedProcess()?.onCommitted(event)

@@ -10,6 +10,7 @@
  *       build may be waiting for that transaction.
  *   R4. Only success is remembered.
  *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
+ *       Only `in(tx)` accepts Citus, and only where a distributed service has installed two-phase commit.
  */
 import { HoldfastError } from '../base/errors/index.ts'
 import { nodeClock, nodeTimers } from '../base/world/index.ts'
@@ -54,6 +55,9 @@ interface Migrated {
   readonly id: string | undefined
 }
 
+/** Whose connections a call uses. */
+type Connections = 'own' | 'application'
+
 /** Runs a function on the client's own database. */
 type WithDatabase = <T>(work: (database: Database) => Promise<T>) => Promise<T>
 
@@ -65,8 +69,8 @@ export class ProducerTables {
   readonly #migrating = new Map<string, Promise<Migrated | undefined>>()
   readonly #ownChecked = new Set<string>()
   readonly #ownChecks = new Map<string, Promise<unknown>>()
+  readonly #verified = new Set<Connections>()
   #migratedMs = -Infinity
-  #isVerified = false
 
   constructor(withDatabase: WithDatabase) {
     this.#withDatabase = withDatabase
@@ -84,9 +88,9 @@ export class ProducerTables {
     const key = subject.job?.name ?? ''
     const checking =
       this.#ownChecks.get(key) ??
-      this.#check(subject.job, executor, (migrating) => migrating).finally(() =>
-        this.#ownChecks.delete(key),
-      )
+      this.verify(executor, 'own')
+        .then(() => this.#check(subject.job, executor, (migrating) => migrating))
+        .finally(() => this.#ownChecks.delete(key))
     this.#ownChecks.set(key, checking)
     await checking
     this.#ownChecked.add(kind)
@@ -99,6 +103,7 @@ export class ProducerTables {
    */
   async prepare({ job }: Subject, executor: Executor): Promise<Executor> {
     if (executor['~schema'] !== undefined) return executor
+    await this.verify(executor, 'application')
     const migrated = await this.#check(job, executor, withinWait)
     if (migrated === undefined) {
       const isRecent = nodeClock.monotonicMs() - this.#migratedMs < OLD_SNAPSHOTS_MS
@@ -116,8 +121,9 @@ export class ProducerTables {
   }
 
   /** Implements R5, and returns `executor`. @throws HF_CONFIG_INVALID, HF_DB_* (effect none) */
-  async verify(executor: Executor): Promise<Executor> {
-    if (!this.#isVerified && (await mayHaveNonAtomicWrites(executor))) {
+  async verify(executor: Executor, connections: Connections): Promise<Executor> {
+    if (this.#verified.has(connections)) return executor
+    if (await mayHaveNonAtomicWrites(executor, connections === 'application')) {
       const refusal = await this.#withDatabase((database) =>
         database.transaction({ timeoutMs: WAIT_MS, readOnly: true }, (tx) =>
           findNonAtomicWrites(tx, 'connect'),
@@ -125,7 +131,7 @@ export class ProducerTables {
       )
       if (refusal !== undefined) throw refusal
     }
-    this.#isVerified = true
+    this.#verified.add(connections)
     return executor
   }
 
@@ -137,7 +143,6 @@ export class ProducerTables {
   ): Promise<Migrated | undefined> {
     // The probe is another executor, because a lookup is remembered for each.
     const probe: Executor = { query: (text, params) => executor.query(text, params) }
-    await this.verify(probe)
     const running = this.#migrating.get(kindOf(job))
     if (running !== undefined) return wait(running)
     const schema = await findExistingSchema(probe, job)

@@ -8,6 +8,7 @@
 import { HoldfastError } from '../base/errors/index.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
+import { USABLE_SCHEMAS_SQL } from './framework-schema.ts'
 import { NOT_PERMITTED, sqlStateOf } from './migrations/migration-errors.ts'
 
 const NAMES_MAX = 20
@@ -20,9 +21,18 @@ const CITUS_FIX =
 const DISTRIBUTED_FIX =
   "Keep Holdfast's own tables local, and create the extension before the service starts instead of in a migration"
 
-/** Returns false if the database has neither Citus nor a foreign-data wrapper. Any role can ask that. */
-export async function mayHaveNonAtomicWrites(executor: Executor): Promise<boolean> {
-  return (await executor.query(SELECT_SOURCES, [])).rows.length > 0
+/**
+ * Returns false if the database has neither Citus nor a foreign-data wrapper. With `acceptsTwoPhase`, Citus does not
+ * count if distributed services have made every write to Holdfast's tables commit in two phases (`features/citus`).
+ */
+export async function mayHaveNonAtomicWrites(
+  executor: Executor,
+  acceptsTwoPhase: boolean,
+): Promise<boolean> {
+  const { rows } = await executor.query<{ wrapper: string | null }>(SELECT_SOURCES, [])
+  const hasOnlyCitus = rows.length === 1 && rows[0]?.wrapper === null
+  if (!acceptsTwoPhase || !hasOnlyCitus) return rows.length > 0
+  return (await executor.query(SELECT_IF_TWO_PHASE, [])).rows.length === 0
 }
 
 /** Returns HF_CONFIG_INVALID if there are such tables. `subject` names the service and its shard. */
@@ -68,6 +78,14 @@ export async function findNonAtomicWrites(
 const SELECT_SOURCES = `
   select oid::text as wrapper from pg_foreign_data_wrapper where fdwhandler <> 0
   union all select null where to_regclass('pg_catalog.pg_dist_partition') is not null`
+
+/** Selects a row if Holdfast has a schema, and Citus manages the table `two_phase` in each of them. */
+const SELECT_IF_TWO_PHASE = `
+  select 1 as found
+  from (${USABLE_SCHEMAS_SQL}) as usable
+  having bool_and(exists (
+    select from pg_catalog.pg_dist_partition
+    where logicalrelid = to_regclass(name || '.two_phase')))`
 
 const canWrite = (relation: string): string =>
   `(has_any_column_privilege(actor.oid, ${relation}, 'insert, update')
