@@ -1,7 +1,7 @@
 /** Stands in for an interactive transaction of Prisma, on a `pg` connection. */
 import type { JobWriter } from 'holdfast'
 import { Client, escapeIdentifier } from 'pg'
-import { holdfast } from './holdfast.ts'
+import { asPrismaTransaction, holdfast } from './holdfast.ts'
 
 /** Prisma's own engine sets the search path to the `schema` of its URL, and its driver adapters do not. */
 export async function withPrismaJobs(
@@ -15,13 +15,7 @@ export async function withPrismaJobs(
     await client.query('begin')
     if (schema !== undefined)
       await client.query(`set local search_path = ${escapeIdentifier(schema)}`)
-    const tx = {
-      $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
-        (await client.query(text, values)).rows,
-      $executeRawUnsafe: async (text: string, ...values: unknown[]) =>
-        (await client.query(text, values)).rowCount ?? 0,
-    }
-    await work(holdfast.in(tx).jobs)
+    await work(holdfast.in(asPrismaTransaction(client)).jobs)
     await client.query('commit')
   } finally {
     await client.end()

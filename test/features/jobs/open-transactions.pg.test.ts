@@ -50,7 +50,9 @@ async function openRig(stack: CleanupStack, work: { jobs: Job[]; workflows?: Wor
     const connection = await time.createProcess().connections.acquire(1_000)
     stack.defer(() => connection.release({ broken: true }))
     const sql = async (text: string) => (await connection.query(text)).rows
-    return { sql, jobs: holdfast.in(connection).jobs, workflows: holdfast.in(connection).workflows }
+    const query = connection.query.bind(connection)
+    const { jobs, workflows } = holdfast.in({ '~schema': 'hf', query })
+    return { sql, jobs, workflows }
   }
   const worker = await addWorker()
   return { time, problems, worker, addWorker, inside: await connect(), outside: await connect() }

@@ -7,7 +7,7 @@ import { Kysely, PostgresDialect } from 'kysely'
 import { Pool } from 'pg'
 import postgres from 'postgres'
 import { latest, mail, openProducers, startOn, sweep, trial } from '../producer-rig.ts'
-import { autocommit, holdfast } from '../../../support/holdfast.ts'
+import { asPrismaTransaction, autocommit, holdfast } from '../../../support/holdfast.ts'
 import { toExecutor } from '../../../../packages/holdfast/src/db/index.ts'
 
 type Work = (tx: SqlExecutor) => Promise<unknown>
@@ -21,13 +21,7 @@ for (const query of ['', '?schema=app'])
     const pool = rig.stack.adopt(new Pool({ connectionString: rig.url }), (each) => each.end())
     const sql = rig.stack.adopt(postgres(rig.url), (each) => each.end())
     const [kysely, orm] = [new Kysely({ dialect: new PostgresDialect({ pool }) }), drizzle(pool)]
-    const prisma = {
-      _engine: { transaction() {} },
-      _requestHandler: { request() {} },
-      $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
-        (await client.query(text, values)).rows,
-      $executeRawUnsafe: () => assert.fail(),
-    }
+    const prisma = asPrismaTransaction(client)
     const clients = {
       pg: (work: Work) =>
         client
