@@ -34,7 +34,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Operate: inFolder(
     'operate',
-    'runbooks repair-workflows overrides console failed-work observability slos backup-and-restore upgrades scaling shard-moves',
+    'runbooks repairs overrides console failed-work observability slos backup-and-restore upgrades scaling shard-moves',
   ),
 }
 

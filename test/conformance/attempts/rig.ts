@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after } from 'node:test'
-import { contract, event, job, service, sql, subscribe, withPrepare, workflow } from 'holdfast'
+import { contract, event, job, service, sql, subscribe, withPrepare, workflow, type Risk } from 'holdfast'
 import { z } from 'zod'
 import {
   type Database,
@@ -242,12 +242,12 @@ export class AttemptRig implements AsyncDisposable {
     await this.wait(6)
   }
 
-  /** Retries the run, or the jobs whose errors contain a text, as an operator. */
-  async retry(error = 'HF_OUTCOME_UNKNOWN'): Promise<void> {
+  /** Retries the run or the jobs, as an operator who accepts some risks. */
+  async retry(allow: readonly Risk[]): Promise<void> {
     const operator = { actor: 'test' }
-    const filter = { kind: JOBS, bucketSql: 'true', names: ['main'], error }
-    if (this.#kind.includes('step')) await retryRun(operatorStore(this.db), RUN, operator)
-    else await changeJobs(operatorStore(this.db), 'retry', filter)
+    const filter = { kind: JOBS, bucketSql: 'true', names: ['main'] }
+    if (this.#kind.includes('step')) await retryRun(operatorStore(this.db), { ...RUN, allow }, operator)
+    else await changeJobs(operatorStore(this.db), 'retry', filter, { allow })
     await this.time.notify()
   }
 

@@ -389,7 +389,7 @@ function failures(open: Open, { table, hasJobFeatures }: Driver): void {
   test('if onFailed throws, the item is parked alone, and only onFailed runs again', async () => {
     let bad = 'a'
     await using rig = await open({
-      retry: [],
+      retry: ['0s'],
       run: () => BROKEN,
       onFailed: (tx, label) => log(tx, label).then(() => assert.notEqual(label, bad)),
     })

@@ -229,9 +229,9 @@ test('`erase` removes a key from the limits, unless unfinished work has it', asy
     name: 'erased.keys',
     input: z.string(),
     key: (input) => input,
-    breaker: { failures: 1, cooldown: '10m' },
+    breaker: { failures: 2, cooldown: '10m' },
     rate: { maxPerKey: 5, per: '1h' },
-    retry: { maxAttempts: 1 },
+    retry: ['1ms'],
     run: () => assert.fail('down'),
   })
   await using worker = await start(keyed)

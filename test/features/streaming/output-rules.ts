@@ -164,7 +164,7 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
   test('an invalid chunk fails its step, and the reader learns that the run has failed', async () => {
     const live = await start('invalid', (w) =>
       w.step('write', ({ write }) => ['a', '', 'b'].forEach((each) => write(each)), {
-        retry: { maxAttempts: 1 },
+        retry: ['1ms'],
       }),
     )
     assert.deepEqual(await live.take(), ['a', 'failed'])

@@ -191,7 +191,7 @@ describe('holdfast workflows', () => {
     assert.equal(unfit.code, 1)
     assert.match(
       unfit.out,
-      /^trips:trip {2}t1\n.*not in the service's `workflows`.*storedName: 'trip'`\nChecked 1 run/,
+      /^trips:trip {2}t1\n.*not in this code's `workflows`.*storedName: 'trip'`.*--other trip`\nChecked 1 run/,
     )
     const doctor = await runCli(['doctor', '--json', 'test/features/workflows/release'], {
       DATABASE_URL_TRIPS: withVirtualClock(rig.url ?? ''),

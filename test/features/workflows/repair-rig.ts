@@ -48,13 +48,12 @@ export class Vendor {
 
 /** Starts a worker on a new database. */
 export async function startRepairs(declared: readonly Workflow[], jobs: readonly Job[] = []) {
-  const environment = { DATABASE_URL: await freshPostgresUrl('workflows') }
+  const environment = { DATABASE_URL: await freshPostgresUrl('workflows'), HOLDFAST_LOG_OUTPUT: 'none' }
   const worker = await startWorker({
     workflows: declared,
     jobs,
     environment,
     lease: '5m',
-    onLog() {},
   })
   return {
     worker,

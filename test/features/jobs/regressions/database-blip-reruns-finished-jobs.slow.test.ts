@@ -174,7 +174,7 @@ for (const ending of ['throws', 'fails', 'hangs'])
         await sleep(1_000)
         await rig.cluster.restartDatabase(() => sleep(45_000))
         await sleep(10_000)
-        const status = ending === 'hangs' ? 'parked' : 'failed'
+        const status = ending === 'fails' ? 'failed' : 'parked'
         assert.deepEqual([runs, await rig.count(`status = '${status}' and failures = 1`)], [1, 1])
         assert.deepEqual(await rig.lines(), hasOnFailed && status === 'failed' ? ['failed'] : [])
       }

@@ -19,7 +19,7 @@ const CASES: readonly (readonly [thrown: unknown, stored: string])[] = [
 test('whatever a job throws fails its attempt, and reaches onFailed', async () => {
   const send = job(mail, database, {
     ...defaults,
-    retry: [],
+    retry: ['1ms'],
     run: ({ input }) => Promise.reject(CASES[input]?.[0]),
     onFailed: ({ tx, input, error }) => log(tx, `${input} ${error}`),
   })

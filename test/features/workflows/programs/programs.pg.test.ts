@@ -49,7 +49,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
 ]
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {
-  const runs = byLevel({ push: 40, full: 720 })
+  const runs = byLevel({ push: 52, full: 720 })
   const counts = await searchPrograms({
     runs,
     seed: 1,

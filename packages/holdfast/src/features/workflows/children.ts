@@ -281,7 +281,7 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
       children.pivot === undefined
         ? ''
         : '. Other children have passed their pivots, so nothing can be undone. ' +
-            'Run the failed ones again with `holdfast workflows restart`, or go on without them with ' +
+            'Run the failed ones again with `holdfast workflows retry`, or go on without them with ' +
             '`--assume succeeded`. To accept failures in later runs, set `maxFailures`',
     )
   const output =

@@ -724,7 +724,7 @@ class Planner {
     throw workflowValues.invalidValue(
       `Since its repair, the function asks for '${detour.name}' instead of '${expected.name}', ` +
         'whose effect stands. ' +
-        `Guard a renamed step with \`w.since\`. If both may take effect, restart with \`--repeat ${expected.name}\``,
+        `Guard a renamed step with \`w.since\`. If both may take effect, retry with \`--repeat ${expected.name}\``,
     )
   }
 

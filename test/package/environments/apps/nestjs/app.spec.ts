@@ -69,7 +69,7 @@ test("an error of Node.js keeps its message, although it is not an instance of t
   const read = job({
     name: 'read',
     input: z.string(),
-    retry: { maxAttempts: 1 },
+    retry: ['1ms'],
     run: async ({ input }) => void (await readFile(input)),
   })
   const worker = await startWorker({ jobs: [read] })

@@ -98,7 +98,7 @@ export const stepping = flow('stepping', async (w, order, request) => {
   let outcome = 'succeeded'
   try {
     await w.step('quote', reject, {
-      retry: { maxAttempts: 1 },
+      retry: ['1ms'],
       compensate: request('undo quote'),
     })
   } catch {
@@ -115,7 +115,7 @@ export const child = flow('child', async (w, order, request) => {
 
 /** Fails with nothing to undo, for which the two versions have different statuses. */
 export const declined = flow('declined', (w) =>
-  w.step('ask', reject, { retry: { maxAttempts: 1 } }),
+  w.step('ask', reject, { retry: ['1ms'] }),
 )
 
 export const parent = flow('parent', async (w, order) => {

@@ -97,7 +97,7 @@ export async function readBatch(call: OperationCall): Promise<GroupBatch> {
   if (service.db.sharding !== undefined)
     throw usageError(
       'a group of errors cannot be changed in a sharded service. ' +
-        'Use `holdfast jobs retry` or `holdfast workflows restart` with `--all --error`, ' +
+        'Use `holdfast jobs retry` or `holdfast workflows retry` with `--all --error`, ' +
         'or dismiss each failure on its own page',
     )
   const [name, group] = [parameters.text('queue'), parameters.text('group')]
