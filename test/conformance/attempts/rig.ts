@@ -3,7 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { after } from 'node:test'
-import { contract, event, job, service, sql, subscribe, withPrepare, workflow, type Risk } from 'holdfast'
+import {
+  contract,
+  event,
+  job,
+  service,
+  sql,
+  subscribe,
+  withPrepare,
+  workflow,
+  type Risk,
+} from 'holdfast'
 import { z } from 'zod'
 import {
   type Database,
@@ -246,7 +256,8 @@ export class AttemptRig implements AsyncDisposable {
   async retry(allow: readonly Risk[]): Promise<void> {
     const operator = { actor: 'test' }
     const filter = { kind: JOBS, bucketSql: 'true', names: ['main'] }
-    if (this.#kind.includes('step')) await retryRun(operatorStore(this.db), { ...RUN, allow }, operator)
+    if (this.#kind.includes('step'))
+      await retryRun(operatorStore(this.db), { ...RUN, allow }, operator)
     else await changeJobs(operatorStore(this.db), 'retry', filter, { allow })
     await this.time.notify()
   }

@@ -25,7 +25,11 @@ test('a change applies only to the state that the operator has seen', async (t) 
   const jobs = ['one', 'all', 'group'].flatMap((way) =>
     Object.entries({ failed: ONCE, retrying: SLOWLY }).map(([state, options]) => {
       const name = `${way}-${state}`
-      return { way, name, declared: job({ name, input, ...options, run: (context) => pay(name, context) }) }
+      return {
+        way,
+        name,
+        declared: job({ name, input, ...options, run: (context) => pay(name, context) }),
+      }
     }),
   )
   const runs = Object.entries({
@@ -39,7 +43,7 @@ test('a change applies only to the state that the operator has seen', async (t) 
       name,
       input,
       id: (id) => id,
-      run: (w) => w.step('pay', (context) => pay(name, context), options),
+      run: async (w) => void (await w.step('pay', (context) => pay(name, context), options)),
     }),
   }))
   const child = job({ name: 'child', input, ...ONCE, run: (context) => pay('child', context) })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
+import { job, type Risk } from 'holdfast'
 import { z } from 'zod'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { startRepairs } from '../workflows/repair-rig.ts'
@@ -33,8 +33,8 @@ test('a job with one attempt', async (t) => {
     await settle()
     return id
   }
-  const reasonOf = async (...request: Parameters<typeof jobs.retry>) =>
-    (await jobs.retry(...request)).reasons[0]?.reason ?? ''
+  const reasonOf = async (id: string, ...allow: Risk[]) =>
+    (await jobs.retry(pay, { id }, { allow })).reasons[0]?.reason ?? ''
 
   await t.test('is recorded as succeeded, with a result and an audit entry', async () => {
     const id = await start('a')
@@ -54,7 +54,7 @@ test('a job with one attempt', async (t) => {
     await app.cli(`jobs retry pay ${id} --assume=failed --reason=unpaid`)
     await settle()
     assert.deepEqual(ledger, ['sent b', 'refunded b'])
-    assert.match(await reasonOf(pay, { id }), /pass `--allow handled`/)
+    assert.match(await reasonOf(id), /pass `--allow handled`/)
   })
 
   await t.test('takes its unique key back when it is retried', async () => {
@@ -65,10 +65,13 @@ test('a job with one attempt', async (t) => {
   })
 
   await t.test('is too late to cancel, and is then retried only if that is named', async () => {
-    for (const [input, risk] of [['c', 'duplicate'], ['declined', 'handled']] as const) {
+    for (const [input, risk] of [
+      ['c', 'duplicate'],
+      ['declined', 'handled'],
+    ] as const) {
       const id = await start(input)
       assert.equal(await jobs.cancel(pay, id), 'too-late')
-      assert.match(await reasonOf(pay, { id }, { allow: [risk] }), /pass `--allow canceled`/)
+      assert.match(await reasonOf(id, risk), /pass `--allow canceled`/)
       await jobs.retry(pay, id, { allow: [risk, 'canceled'] })
       await settle()
       assert.equal((await jobs.get(pay, id))?.status, 'completed')
@@ -77,11 +80,18 @@ test('a job with one attempt', async (t) => {
 
   await t.test('is not repeated if version 0.3 has stored its error as a failure', async () => {
     const id = await start('d')
-    await queryOnce(app.url, `update hf.job set status = 'failed', error_code = 'HF_HANDLER_FAILED', expires_at = now() + interval '1 day' where id = '${id}'`)
-    assert.match(await reasonOf(pay, { id }), /pass `--allow duplicate`/)
+    await queryOnce(
+      app.url,
+      `update hf.job set status = 'failed', error_code = 'HF_HANDLER_FAILED', expires_at = now() + interval '1 day' where id = '${id}'`,
+    )
+    assert.match(await reasonOf(id), /pass `--allow duplicate`/)
   })
 
   await t.test('refuses a risk that does not exist', () =>
     // @ts-expect-error This was a risk of version 0.3.
-    assert.rejects(jobs.retry(pay, { status: 'failed' }, { allow: ['cleanup'] }), /must name one of/))
+    assert.rejects(
+      jobs.retry(pay, { status: 'failed' }, { allow: ['cleanup'] }),
+      /must name one of/,
+    ),
+  )
 })

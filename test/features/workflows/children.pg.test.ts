@@ -197,9 +197,11 @@ for (const engine of engines) {
       assert.equal(await cancel(rig, flow), 'pending')
       // The cancellation wakes the run, and an operator cannot retry it while a worker has it.
       await rig.time.advanceUntil(() =>
-        retryRun(operatorStore(rig.db), { name: flow.name, id: 'a', allow: ['duplicate', 'canceled'] }, { actor: 'test' }).catch(
-          () => false,
-        ),
+        retryRun(
+          operatorStore(rig.db),
+          { name: flow.name, id: 'a', allow: ['duplicate', 'canceled'] },
+          { actor: 'test' },
+        ).catch(() => false),
       )
       await until(rig, flow, 'completed')
       assert.deepEqual(keys, [keys[0], keys[0]])

@@ -48,7 +48,10 @@ export class Vendor {
 
 /** Starts a worker on a new database. */
 export async function startRepairs(declared: readonly Workflow[], jobs: readonly Job[] = []) {
-  const environment = { DATABASE_URL: await freshPostgresUrl('workflows'), HOLDFAST_LOG_OUTPUT: 'none' }
+  const environment = {
+    DATABASE_URL: await freshPostgresUrl('workflows'),
+    HOLDFAST_LOG_OUTPUT: 'none',
+  }
   const worker = await startWorker({
     workflows: declared,
     jobs,

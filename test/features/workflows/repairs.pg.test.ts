@@ -407,9 +407,11 @@ suite('a repair', () => {
         },
       })
       await assert.rejects(run.child(2).retry(), /does not wait for it/)
-      if (status === 'stuck') await assert.rejects(run.retry(), /child 'item' \S*3, which was aborted/)
+      if (status === 'stuck')
+        await assert.rejects(run.retry(), /child 'item' \S*3, which was aborted/)
       else await assert.rejects(run.retry({ repeat: ['pay'] }), /outcome of 'pay' in step 'report'/)
-      const allow = status === 'stuck' ? ['compensated'] as const : ['compensated', 'duplicate'] as const
+      const allow =
+        status === 'stuck' ? (['compensated'] as const) : (['compensated', 'duplicate'] as const)
       await run.retry({ repeat: ['pay'], allow })
       await run.until('completed')
       assert.deepEqual(vendor.effects.toSorted(), [
@@ -476,7 +478,10 @@ suite('a repair', () => {
     })
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     await rig.time.advanceUntil(async () => (await run.until('stuck')).status === 'compensating')
-    await assert.rejects(run.retry({ allow: ['duplicate', 'canceled'] }), /no longer needs step 'wire'/)
+    await assert.rejects(
+      run.retry({ allow: ['duplicate', 'canceled'] }),
+      /no longer needs step 'wire'/,
+    )
     assert.deepEqual(vendor.effects, ['debit'])
 
     await run.retry({ assumption: { outcome: 'failed', step: undefined, result: undefined } })

@@ -25,7 +25,8 @@ export function ConfirmRisks(props: {
         <label key={problem} class="choice notice warn">
           <input type="checkbox" required />
           <span>
-            Continue although the {props.noun} <TextWithCode text={problem} /> (<code>{risk}</code>).
+            Continue although the {props.noun} <TextWithCode text={problem} /> (<code>{risk}</code>
+            ).
           </span>
         </label>
       ))}

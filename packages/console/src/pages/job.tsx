@@ -150,7 +150,12 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
       {assume === 'succeeded' && (
         <label class="field">
           Its result as JSON, if it declares one
-          <textarea class="mono" rows={3} value={result} onInput={(event) => setResult(event.currentTarget.value)} />
+          <textarea
+            class="mono"
+            rows={3}
+            value={result}
+            onInput={(event) => setResult(event.currentTarget.value)}
+          />
         </label>
       )}
     </>
@@ -165,8 +170,8 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
       fields={fields}
       send={(reason) => request('POST /api/jobs/retry', { ...target, result: given, reason })}
     >
-      The job does not run again, so find out first what has happened. After a success, the writes of
-      its <code>complete</code> are left to you. After a failure, its <code>onFailed</code> runs.
+      The job does not run again, so find out first what has happened. After a success, the writes
+      of its <code>complete</code> are left to you. After a failure, its <code>onFailed</code> runs.
     </ConfirmDialog>
   )
 }

@@ -177,10 +177,9 @@ test('a repair leaves out a job and a pivot whose only attempt may have taken ef
   assert.deepEqual(await rig.problems(), ['wire parked 1', 'workflow:pay parked 1'])
 
   for (const group of await rig.groups()) {
-    const { outcomes, leftOut } = await rig.repair(
-      group,
-      { allow: ['handled', 'compensated', 'canceled'] },
-    )
+    const { outcomes, leftOut } = await rig.repair(group, {
+      allow: ['handled', 'compensated', 'canceled'],
+    })
     assert.deepEqual(leftOut, [group.examples[0]?.id])
     assert.match(outcomes[0]?.lines[0] ?? '', /may have taken effect/)
   }
@@ -290,7 +289,11 @@ test("a tenant's failing schedule is a problem, and `erase` leaves nothing of it
 test('a run that has handled the failure of one child is retried only for the child that ended it', async (t) => {
   const rig = await openRig(t)
   const { vendor, send } = createVendor()
-  const ship = job({ name: 'ship', input: z.string(), run: (context) => vendor.callOrFail('ship', context) })
+  const ship = job({
+    name: 'ship',
+    input: z.string(),
+    run: (context) => vendor.callOrFail('ship', context),
+  })
   const order = workflow({
     name: 'order',
     ...BY_ID,

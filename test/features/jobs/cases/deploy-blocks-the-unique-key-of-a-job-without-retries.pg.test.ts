@@ -30,8 +30,12 @@ for (const onDuplicate of ['ignore', 'ignore-until-finished', 'replace'] as cons
     await eventually(() => started.length === 1)
     await old.worker.drain({ timeout: '1s' })
     // Version 0.3 has left the key in place.
-    if (onDuplicate === 'ignore') await queryOnce(old.url, `update hf.job set unique_key = split_part(unique_key, '!', 1)`)
-    const worker = await startWorker({ jobs: [sync], environment: { DATABASE_URL: old.url, HOLDFAST_LOG_OUTPUT: 'none' } })
+    if (onDuplicate === 'ignore')
+      await queryOnce(old.url, `update hf.job set unique_key = split_part(unique_key, '!', 1)`)
+    const worker = await startWorker({
+      jobs: [sync],
+      environment: { DATABASE_URL: old.url, HOLDFAST_LOG_OUTPUT: 'none' },
+    })
     t.after(() => worker.drain())
 
     for (const input of ['lost', 'fine']) {

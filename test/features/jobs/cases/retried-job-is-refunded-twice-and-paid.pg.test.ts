@@ -29,7 +29,10 @@ test('a job whose `onFailed` has committed runs again only if that risk is named
   }
 
   await retryAll()
-  assert.match(await app.cli(`jobs retry payout ${id}`), /committed its `onFailed`.*--allow handled/)
+  assert.match(
+    await app.cli(`jobs retry payout ${id}`),
+    /committed its `onFailed`.*--allow handled/,
+  )
   assert.match(await app.cli('jobs retry payout --all --yes'), /0 jobs retried\nSkipped 1 job/)
   // This is how version 0.3 has stored it.
   await queryOnce(

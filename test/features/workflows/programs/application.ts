@@ -59,10 +59,21 @@ export function declareRelease(
       retry: maxAttempts === 1 ? { maxAttempts } : RETRY,
       async run(context) {
         const { input: path, idempotencyKey: key } = context
-        return toResult(path, await bank.request({ action: 'post', path, key, isSingleAttempt: maxAttempts === 1, seen: {} }), context)
+        return toResult(
+          path,
+          await bank.request({
+            action: 'post',
+            path,
+            key,
+            isSingleAttempt: maxAttempts === 1,
+            seen: {},
+          }),
+          context,
+        )
       },
       ...(refunds && {
-        onFailed: ({ tx, input: path }) => requestIn(tx, bank, { action: 'refund', path: String(path), seen: {} }),
+        onFailed: ({ tx, input: path }) =>
+          requestIn(tx, bank, { action: 'refund', path: String(path), seen: {} }),
       }),
     })
   const jobs = {

@@ -7,14 +7,21 @@ import type { Job, WorkflowWriter } from '../../../../packages/holdfast/src/mode
 import type { declareRelease } from './application.ts'
 import type { Platform } from './faults.ts'
 import type { Ledger } from './ledger.ts'
-import { createJobWriter, operatorStore } from '../../../../packages/holdfast/src/features/jobs/index.ts'
+import {
+  createJobWriter,
+  operatorStore,
+} from '../../../../packages/holdfast/src/features/jobs/index.ts'
 import { type Action, isJobKind, runOf } from './program.ts'
 
 /** The last release, as code outside the workers has it. */
 export type Deployment = ReturnType<typeof declareRelease> & Pick<Platform, 'database' | 'world'>
 
 /** Opens a run for its tenant. `holdfast.in` is not deterministic, because it spaces notifications in real time. */
-export function openRun({ database, service, workflowOf }: Deployment, ledger: Ledger, path: string) {
+export function openRun(
+  { database, service, workflowOf }: Deployment,
+  ledger: Ledger,
+  path: string,
+) {
   const [tenant = '', ...rest] = path.split('/')
   const workflow = workflowOf(ledger.runs.get(path) ?? assert.fail(`${path} is not a run`))
   const access = { workflow, principal: { id: 'ann', tenant }, onChange() {} }
@@ -27,11 +34,16 @@ export function openRun({ database, service, workflowOf }: Deployment, ledger: L
 }
 
 /** Opens the job of an effect for its tenant. */
-export function openJob({ database, service, world, jobs }: Deployment, ledger: Ledger, path: string) {
+export function openJob(
+  { database, service, world, jobs }: Deployment,
+  ledger: Ledger,
+  path: string,
+) {
   const [tenant = ''] = path.split('/')
   const { via } = ledger.effectAt(path)
   // `job` returns a `Job`, and its type hides that from applications.
-  const job = (isJobKind(via) ? jobs[via] : assert.fail(`${path} is not a job`)) as Job & typeof jobs.job
+  const job = (isJobKind(via) ? jobs[via] : assert.fail(`${path} is not a job`)) as Job &
+    typeof jobs.job
   const access = { job, world, principal: { id: 'ann', tenant }, onChange() {} }
   const writer = createJobWriter(
     (_, work) =>
@@ -47,15 +59,12 @@ async function actOnJob(deployment: Deployment, ledger: Ledger, { kind }: Action
   const id = ledger.notes('started')[0]?.value
   if (kind === 'start')
     ledger.add({ kind: 'started', path, value: (await jobs.enqueue(job, path)).id })
-  else if (id !== undefined) ledger.add({ kind: 'canceled', path, value: await jobs.cancel(job, id) })
+  else if (id !== undefined)
+    ledger.add({ kind: 'canceled', path, value: await jobs.cancel(job, id) })
 }
 
 /** Performs one action. */
-export async function act(
-  deployment: Deployment,
-  ledger: Ledger,
-  action: Action,
-): Promise<void> {
+export async function act(deployment: Deployment, ledger: Ledger, action: Action): Promise<void> {
   if (ledger.program.isJob) return actOnJob(deployment, ledger, action)
   const { kind, number, target } = action
   const waiting = [...ledger.statements].flatMap(([path, each]) =>

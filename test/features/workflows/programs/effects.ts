@@ -89,7 +89,9 @@ export function toResult(
   isLarge = false,
 ) {
   if (status === 'error')
-    throw Object.assign(new Error(`The bank is unavailable for ${wordOf(path)}.`), { code: 'unavailable' })
+    throw Object.assign(new Error(`The bank is unavailable for ${wordOf(path)}.`), {
+      code: 'unavailable',
+    })
   if (status === 'busy') return retryAfter('2s')
   return status === 'ok' ? { receipt, padding: 'x'.repeat(isLarge ? 6_000 : 0) } : fail('declined')
 }
@@ -179,7 +181,9 @@ function startFunction(
     const response = await (via === 'transaction' && context.tx
       ? requestIn(context.tx, bank, request)
       : bank.request(request))
-    return response.status === 'abort' ? w.abort('rejected') : toResult(request.path, response, context, isLarge)
+    return response.status === 'abort'
+      ? w.abort('rejected')
+      : toResult(request.path, response, context, isLarge)
   }
   const options = {
     debit: { compensate: send('undo') },

@@ -265,7 +265,10 @@ const jobProgram: Arbitrary<Program> = fc.record({
   ...operator,
   isJob: fc.constant(true),
   run: fc
-    .tuple(mix([1, effect], [3, failing]), weighted({ job: 1, 'refunding job': 2, 'single job': 2 }))
+    .tuple(
+      mix([1, effect], [3, failing]),
+      weighted({ job: 1, 'refunding job': 2, 'single job': 2 }),
+    )
     .map(([each, via]) => ({ workflow: 'plain', cycles: [[{ ...each, via, role: 'fee' }]] })),
   actions: list(actionOf(fc.constant('cancel'), 'payout'), 0, 1),
 })

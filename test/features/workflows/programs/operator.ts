@@ -39,7 +39,9 @@ export class Operator {
 
   async #listJobs(): Promise<ListedJob[]> {
     const jobs = await this.#repairs.run('jobs.list', { limit: 10_000 })
-    return jobs.map((job) => Object.assign(job, { path: String(JSON.parse(job.inputPreview ?? '')) }))
+    return jobs.map((job) =>
+      Object.assign(job, { path: String(JSON.parse(job.inputPreview ?? '')) }),
+    )
   }
 
   /** Records how each run has ended, and the jobs that have not. */
@@ -64,7 +66,8 @@ export class Operator {
   async settleAll(): Promise<number> {
     const jobs = (await this.#listJobs()).filter(({ endedAtMs }) => endedAtMs === null)
     for (const job of jobs)
-      if (job.status === 'parked' && job.errorCode === 'HF_OUTCOME_UNKNOWN') await this.#settleJob(job)
+      if (job.status === 'parked' && job.errorCode === 'HF_OUTCOME_UNKNOWN')
+        await this.#settleJob(job)
     const runs = await this.#listRuns('unfinished')
     for (const run of runs) if (run.stuckReason !== null) await this.#settleRun(run)
     return jobs.length + runs.length
@@ -104,7 +107,11 @@ export class Operator {
     for (const { name, step, undo } of entries) {
       const isFailing = step.state === 'halted' || step.state === 'retrying'
       const isEffect = ledger.statements.get(`${cycle}/${name}`)?.kind === 'effect'
-      const wish = isFailing && isEffect && !undo && assumeSucceeded(ledger, `${cycle}/${name}`, { step: name })
+      const wish =
+        isFailing &&
+        isEffect &&
+        !undo &&
+        assumeSucceeded(ledger, `${cycle}/${name}`, { step: name })
       if (wish && (await repair(wish))) return undefined
     }
     const step = /^Step '(\w+)' needs an operator/.exec(reason)?.[1]

@@ -4,7 +4,14 @@
 import type { Violation } from './checks.ts'
 import { directStepOf } from './interpreter.ts'
 import type { Line } from './ledger.ts'
-import { type Block, isSingle, keepsChildren, nameStatements, type Run, type Statement } from './program.ts'
+import {
+  type Block,
+  isSingle,
+  keepsChildren,
+  nameStatements,
+  type Run,
+  type Statement,
+} from './program.ts'
 
 const indent = (lines: readonly string[]): string =>
   lines.length === 0 ? '' : `\n${lines.join('\n').replaceAll(/^/gm, '  ')}\n`

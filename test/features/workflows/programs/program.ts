@@ -171,7 +171,8 @@ export function keepsChildren({ isKept, runs }: Children): boolean {
     isKept ||
     earlier.some(
       (each) =>
-        'runs' in each || (each.kind === 'effect' && (each.role === 'debit' || isJobKind(each.via))),
+        'runs' in each ||
+        (each.kind === 'effect' && (each.role === 'debit' || isJobKind(each.via))),
     )
   )
 }

@@ -27,7 +27,9 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['send'], ['sent', 'not-started', 'too-late']),
       ...combine(['event'], ['taken', 'left over']),
       ...combine(['preview:'], ['renewed', 'retried', 'kept', 'children']),
-      ...'again, grandchild, fee by job, fee by refunding job, fee by single job, onFailed, large result, onCompensated, effect caught'.split(', '),
+      ...'again, grandchild, fee by job, fee by refunding job, fee by single job, onFailed, large result, onCompensated, effect caught'.split(
+        ', ',
+      ),
       'several payouts',
       'payout in a child',
     ],
@@ -44,8 +46,14 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...'crash, pause, deploy, run failed, run abandoned, child caught, key expired'.split(', '),
     ],
   ],
-  [byLevel({ push: 0, full: 1 }), [
- 'run: correct', ...combine(['job:'], ['assume failed', 'allowing duplicate', 'allowing canceled']), ...combine(['run by', 'job by'], [...WAYS]),]],
+  [
+    byLevel({ push: 0, full: 1 }),
+    [
+      'run: correct',
+      ...combine(['job:'], ['assume failed', 'allowing duplicate', 'allowing canceled']),
+      ...combine(['run by', 'job by'], [...WAYS]),
+    ],
+  ],
 ]
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {

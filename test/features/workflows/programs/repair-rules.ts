@@ -20,16 +20,21 @@ export const REPAIR_RULES: Rules = {
       const isEarlier = (line: Line): boolean => line.number < number
       const posts = ledger.requests('post').filter(isEarlier)
       const causes = {
-        canceled: ledger.notes('canceled').length > 0 || ledger.runs.size > 1 || ending.endsWith('aborted'),
+        canceled:
+          ledger.notes('canceled').length > 0 || ledger.runs.size > 1 || ending.endsWith('aborted'),
         compensated: ledger.requests('undo').some(isEarlier),
-        duplicate: posts.some((each) => isSingle(ledger.effectAt(each.path))) || ledger.notes('stuck').length > 0,
+        duplicate:
+          posts.some((each) => isSingle(ledger.effectAt(each.path))) ||
+          ledger.notes('stuck').length > 0,
         handled:
           ledger.requests('notify').some(isEarlier) ||
           ledger.requests('refund').some(isEarlier) ||
           ledger.notes('sent').length > 0 ||
           ledger.runs.size > 1 ||
           // An attempt that has not reached the bank may still have had an effect, for all that the engine knows.
-          [...ledger.statements.values()].some((each) => each.kind === 'effect' && each.role === 'fee'),
+          [...ledger.statements.values()].some(
+            (each) => each.kind === 'effect' && each.role === 'fee',
+          ),
       }
       for (const [risk, hasCause] of Object.entries(causes))
         if (repair.value.includes(risk) && !hasCause) yield `nothing explains the risk '${risk}'`

@@ -77,7 +77,11 @@ export class Repairs {
   async ofRun(run: WorkflowSummary, wish: Wish): Promise<boolean> {
     const ledger = this.#ledgerOf(wish.path)
     const request = { name: run.name, id: run.id, reason: REASON, ...wish.options }
-    const preview = await this.run('workflows.retry', { ...request, dryRun: true, listRisks: true }).catch(toRefusal)
+    const preview = await this.run('workflows.retry', {
+      ...request,
+      dryRun: true,
+      listRisks: true,
+    }).catch(toRefusal)
     const ask = this.#askForRun(run, wish, Object(preview).revision)
     if (typeof preview === 'string') return this.#refuse(wish, preview, () => ask([]))
     const isRevival = run.endedAtMs !== null || preview.children.length > 0
@@ -123,7 +127,11 @@ export class Repairs {
       await this.#refuse(wish, `risk ${risk}`, () => ask(others))
     }
     if (risks.some((each) => avoids.includes(each))) return false
-    const parts = [how, ...risks.map((each) => `allowing ${each}`), ...(isRevival ? ['revived'] : [])]
+    const parts = [
+      how,
+      ...risks.map((each) => `allowing ${each}`),
+      ...(isRevival ? ['revived'] : []),
+    ]
     ledger.add({ kind: 'repaired', path, value: parts.join(', ') })
     notePreview()
     if (await ask(risks)) return true
@@ -136,19 +144,23 @@ export class Repairs {
   /** Only the command line and the console's dialog have options. */
   #wayOf({ how, path }: Wish): Ledger['program']['way'] {
     const { way } = this.#ledgerOf(path).program
-    return how === 'retry' || way === 'console' || way === 'command by filter' ? way : 'command by ID'
+    return how === 'retry' || way === 'console' || way === 'command by filter'
+      ? way
+      : 'command by ID'
   }
 
   #askForRun(run: WorkflowSummary, wish: Wish, revision: string | undefined): Ask {
     const path = run.id.slice(1)
     const { workflows, workflow, id } = openRun(this.#deployment, this.#ledgerOf(path), path)
     const request = { name: run.name, id: run.id, reason: REASON, ...wish.options }
-    const command = (more: object) => isApplied(this.run('workflows.retry', { ...request, ...more }))
+    const command = (more: object) =>
+      isApplied(this.run('workflows.retry', { ...request, ...more }))
     const ways = {
       'command by ID': (allow) => command({ allow }),
       'command by filter': (allow) => command({ allow, bulk: true }),
       'code by ID': async (allow) => (await workflows.retry(workflow, id, { allow })).changed > 0,
-      'code by filter': async (allow) => (await workflows.retry(workflow, { id }, { allow })).changed > 0,
+      'code by filter': async (allow) =>
+        (await workflows.retry(workflow, { id }, { allow })).changed > 0,
       console: (allow) => command({ allow, revision }),
       'console group': async (allow) =>
         (run.endedAtMs !== null && run.id.slice(1) === this.#ledgerOf(path).root
@@ -169,27 +181,36 @@ export class Repairs {
     const ways = {
       'command by ID': (allow) => command({ allow }),
       'command by filter': async (allow) =>
-        hasOwnError ? (await this.run('jobs.retry', { ...filter, allow })).count > 0 : command({ allow }),
+        hasOwnError
+          ? (await this.run('jobs.retry', { ...filter, allow })).count > 0
+          : command({ allow }),
       'code by ID': async (allow) => (await jobs.retry(job, id, { allow })).changed > 0,
-      'code by filter': async (allow) => (await jobs.retry(job, { input: path }, { allow })).changed > 0,
+      'code by filter': async (allow) =>
+        (await jobs.retry(job, { input: path }, { allow })).changed > 0,
       console: (allow) => command({ allow, revision }),
       'console group': async (allow) =>
-        (hasOwnError ? await this.#askForGroup(name, path, allow) : undefined) ?? command({ allow, revision }),
+        (hasOwnError ? await this.#askForGroup(name, path, allow) : undefined) ??
+        command({ allow, revision }),
     } satisfies Record<string, Ask>
     return ways[this.#wayOf(wish)]
   }
 
   /** Repairs the group with the errors of one program. Returns `undefined` if the work is in no such group. */
-  async #askForGroup(queue: string, path: string, allow: readonly Risk[]): Promise<boolean | undefined> {
+  async #askForGroup(
+    queue: string,
+    path: string,
+    allow: readonly Risk[],
+  ): Promise<boolean | undefined> {
     const isRun = queue.startsWith('workflow:')
     const group = (await this.run('jobs.errorGroups', { queue })).find(
       ({ message, examples }) =>
-        message?.includes(`${wordOf(path)}.`) && (!isRun || examples.some(({ id }) => id === `@${path}`)),
+        message?.includes(`${wordOf(path)}.`) &&
+        (!isRun || examples.some(({ id }) => id === `@${path}`)),
     )
     if (group === undefined) return undefined
     const operation = group.hasRuns ? 'workflows.retryGroup' : 'jobs.retryGroup'
     let isRepaired = false
-    for (let after: string | null | undefined; after !== null; ) {
+    for (let after: string | null | undefined; after !== null;) {
       const { outcomes, next } = await this.run(operation, { queue, group: group.id, after, allow })
       isRepaired ||= outcomes.some((each) => each.isRepaired)
       after = next

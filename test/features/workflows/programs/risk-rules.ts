@@ -57,7 +57,10 @@ export const RISK_RULES: Rules = {
     // A run for which a cancellation is too late goes on, which is what its client was told.
     const cancellations = ledger
       .notes('canceled')
-      .filter(({ path, value }) => value === 'canceled' || (value === 'too-late' && isJobAt(ledger, path)))
+      .filter(
+        ({ path, value }) =>
+          value === 'canceled' || (value === 'too-late' && isJobAt(ledger, path)),
+      )
     const lateEvents = ledger.notes('sent').filter(({ value }) => value.endsWith('too-late'))
     const answers = [
       ...cancellations.map(({ path, number }) => ({ path, number, risk: 'canceled' })),
@@ -72,7 +75,8 @@ export const RISK_RULES: Rules = {
   *'no effect stands on a result that a repair has replaced'(ledger) {
     for (const { path, seen, number, context } of ledger.standing(ledger.root))
       for (const [earlier, value] of Object.entries(context === undefined ? {} : seen)) {
-        const [now] = ledger.statements.get(earlier)?.kind === 'effect' ? ledger.standing(earlier) : []
+        const [now] =
+          ledger.statements.get(earlier)?.kind === 'effect' ? ledger.standing(earlier) : []
         if (now === undefined || !value.startsWith('ok') || now.number < number) continue
         const receivedAt = ledger.notes('received', earlier)[0]?.number ?? Infinity
         const isUser = (ledger.notes('reached', path)[0]?.number ?? 0) > receivedAt
@@ -90,13 +94,21 @@ export const RISK_RULES: Rules = {
       const isReaction = (line: Ledger['lines'][number]): boolean => {
         if (line.kind === 'request')
           return line.action === 'notify'
-            ? isWithin(path, line.path) && parentOf(path).endsWith(`/${ledger.cycleOf(runOf(path))}`)
+            ? isWithin(path, line.path) &&
+                parentOf(path).endsWith(`/${ledger.cycleOf(runOf(path))}`)
             : line.action !== 'post' && line.path === path
         if (line.kind === 'received') return line.path === path && !line.value.startsWith('ok')
         const isParked = isReliable && line.atMs > atMs + (SECONDS.stepTimeout + 3) * 1_000
-        return line.kind === 'canceled' && line.path === path && line.value === 'canceled' && isParked
+        return (
+          line.kind === 'canceled' && line.path === path && line.value === 'canceled' && isParked
+        )
       }
-      const wasCanceled = ledger.notes('canceled', path).some((each) => each.value === 'canceled' && each.atMs <= atMs + (SECONDS.stepTimeout + 3) * 1_000)
+      const wasCanceled = ledger
+        .notes('canceled', path)
+        .some(
+          (each) =>
+            each.value === 'canceled' && each.atMs <= atMs + (SECONDS.stepTimeout + 3) * 1_000,
+        )
       const reaction = ledger.lines.find(
         (line) => number < line.number && line.number < settledAt && isReaction(line),
       )

@@ -121,11 +121,7 @@ export const VALUE_RULES: Rules = {
             : isThrown && code !== 'unavailable'
         )
           yield `${path} has the code ${code}`
-        if (
-          !isDeclined &&
-          attempts.length < RETRY.maxAttempts
-        )
-          yield `${path} has given up early`
+        if (!isDeclined && attempts.length < RETRY.maxAttempts) yield `${path} has given up early`
       } else if (step && 'runs' in step && ledger.repairs(/./, number).length === 0) {
         // A worker that has lost its lease finds the children's IDs in use, but cannot save that failure.
         if (

@@ -106,7 +106,11 @@ export function RepairDialog({ group, action, onClose }: RepairProps) {
         )}
         <Outcomes group={group} outcomes={outcomes} />
         {isPreview && (
-          <AllowRisks offered={outcomes.flatMap(({ risks = [] }) => risks)} allow={allow} onChange={setAllow} />
+          <AllowRisks
+            offered={outcomes.flatMap(({ risks = [] }) => risks)}
+            allow={allow}
+            onChange={setAllow}
+          />
         )}
         {isPreview ? (
           <ReasonField isRequired={isDismissal} value={reason} onChange={setReason} />

@@ -2,7 +2,14 @@
  * Declares the `holdfast jobs` commands. `jobs.ts` implements them and is loaded on demand.
  */
 import { type Command, Option } from 'commander'
-import { ALLOW_OPTION, BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
+import {
+  ALLOW_OPTION,
+  BY_OPTION,
+  FOLDER_ARGUMENT,
+  JSON_OPTION,
+  parseCount,
+  REASON_OPTION,
+} from '../arguments.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the job, such as 'export' or 'orders#export'"] as const
@@ -30,9 +37,10 @@ export function addJobCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await jobs()).runShow(name, id, folder, options))
-  addChange(parent, 'retry', ['scheduled', 'ready', 'parked', 'failed', 'stuck']).description(
-    'run failed, parked or scheduled jobs now, from their checkpoints, and end the cooldown of their keys',
-  )
+  addChange(parent, 'retry', ['scheduled', 'ready', 'parked', 'failed', 'stuck'])
+    .description(
+      'run failed, parked or scheduled jobs now, from their checkpoints, and end the cooldown of their keys',
+    )
     .option(...ALLOW_OPTION)
     .addOption(
       new Option(

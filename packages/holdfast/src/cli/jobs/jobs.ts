@@ -106,7 +106,17 @@ export async function runChange(
   const { service, name } = await findQueue(system, 'job', given)
   const dryRun = all && !yes
   const repair = action === 'retry' && { allow, assume, result }
-  const parameters = { name, id, all, status, tenant, error, dryRun, ...repair, ...authorOf(options) }
+  const parameters = {
+    name,
+    id,
+    all,
+    status,
+    tenant,
+    error,
+    dryRun,
+    ...repair,
+    ...authorOf(options),
+  }
   const { count, notes } = await runOnService(system, service, `jobs.${action}`, parameters)
   if (options.json) return printJson({ service: service.name, name, dryRun, count, notes })
   const jobs = plural(count, 'job')

@@ -3,7 +3,15 @@
  * on demand.
  */
 import { type Command, Option } from 'commander'
-import { ALLOW_OPTION, BY_OPTION, collect, FOLDER_ARGUMENT, JSON_OPTION, parseCount, REASON_OPTION } from '../arguments.ts'
+import {
+  ALLOW_OPTION,
+  BY_OPTION,
+  collect,
+  FOLDER_ARGUMENT,
+  JSON_OPTION,
+  parseCount,
+  REASON_OPTION,
+} from '../arguments.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 import type { RunAction } from './change-runs.ts'
 
@@ -62,7 +70,11 @@ export function addWorkflowCommands(parent: Command): void {
       'replay all unfinished runs with this code, without effects; exit with 1 if one does not fit',
     )
     .argument(...FOLDER_ARGUMENT)
-    .option('--other <name>', 'a stored workflow that another program runs on this database', collect)
+    .option(
+      '--other <name>',
+      'a stored workflow that another program runs on this database',
+      collect,
+    )
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await workflows()).runCheck(folder, options))
 }

@@ -83,7 +83,10 @@ export async function runShow(
 }
 
 /** Replays the unfinished runs with the code in `folder`. Exits with 1 if it would park one. */
-export async function runCheck(folder: string, options: SelectionOptions & { readonly other?: readonly string[] }): Promise<void> {
+export async function runCheck(
+  folder: string,
+  options: SelectionOptions & { readonly other?: readonly string[] },
+): Promise<void> {
   const { other } = options
   const checks = await runOnEachService(await loadSystem(folder), 'workflows.check', { other })
   const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
@@ -94,8 +97,7 @@ export async function runCheck(folder: string, options: SelectionOptions & { rea
   )
   const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
   if (unfitCount > 0) process.exitCode = 1
-  if (options.json)
-    return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps })
+  if (options.json) return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps })
   for (const paragraph of formatUnfitRuns(unfit)) print(paragraph)
   const total = unfitCount + parkedCount
   if (total > unfit.length) print(`Not listed: ${plural(total - unfit.length, 'more run')}.`)

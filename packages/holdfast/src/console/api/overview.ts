@@ -14,10 +14,7 @@ export interface OverviewRoutes {
   /** Runs one batch. Repeat it with `next` as `after` until that is null. */
   'POST /api/errors/repair': Route<GroupRepairRequest, GroupRepair>
   /** Has the batches of a repair. It needs a `reason`, except in a dry run. */
-  'POST /api/errors/dismiss': Route<
-    Omit<GroupRepairRequest, 'hasRuns' | 'allow'>,
-    GroupRepair
-  >
+  'POST /api/errors/dismiss': Route<Omit<GroupRepairRequest, 'hasRuns' | 'allow'>, GroupRepair>
   /** Dismisses one job or run. It needs a `reason`, and the `tenant` of a job that has one. */
   'POST /api/failure/dismiss': Route<
     QueueName & Change & { id: string; tenant?: string },

@@ -86,7 +86,8 @@ function changeRoute(
       if (action === 'retry' || given.flag('all') === true) assertRevision(given)
       const { count, notes, revision } = await change(context, given, `jobs.${action}`)
       const verb = given.flag('dryRun') === true ? `This will ${action}` : done
-      if (given.optionalText('assume') !== undefined) return { message: 'The outcome was recorded.' }
+      if (given.optionalText('assume') !== undefined)
+        return { message: 'The outcome was recorded.' }
       return { message: [`${verb} ${plural(count, 'job')}.`, ...notes].join(' '), revision }
     },
   }

@@ -12,7 +12,11 @@ const NAMED = { service: 'show', name: 'show' } as const
 const GROUPS_MAX = 200
 
 /** The operations word `lines` for the user, with names and IDs only. */
-const BATCH = { next: 'show', revision: 'show', outcomes: { ids: 'show', lines: 'show', risks: 'show' } } as const
+const BATCH = {
+  next: 'show',
+  revision: 'show',
+  outcomes: { ids: 'show', lines: 'show', risks: 'show' },
+} as const
 
 /** The handlers by route. */
 export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
@@ -82,22 +86,12 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
   },
   'POST /api/errors/repair': {
     permission: 'change',
-    parameters: [
-      ...QUEUE,
-      'group',
-      'hasRuns',
-      'allow',
-      'dryRun',
-      'after',
-      'revision',
-      'reason',
-    ],
+    parameters: [...QUEUE, 'group', 'hasRuns', 'allow', 'dryRun', 'after', 'revision', 'reason'],
     withoutPayloads: BATCH,
     run({ change }, given) {
       assertRevision(given)
       const { name: queue, hasRuns: _, ...rest } = given.all()
-      const operation =
-        given.flag('hasRuns') === true ? 'workflows.retryGroup' : 'jobs.retryGroup'
+      const operation = given.flag('hasRuns') === true ? 'workflows.retryGroup' : 'jobs.retryGroup'
       return change(given.text('service'), operation, { ...rest, queue })
     },
   },

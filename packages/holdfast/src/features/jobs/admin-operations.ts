@@ -29,7 +29,14 @@ import {
   readPayloads,
   summarySql,
 } from './admin.ts'
-import { type Candidate, changeJobs, type ChangeOptions, explainSkip, type JobAction, REFUSALS } from './changes.ts'
+import {
+  type Candidate,
+  changeJobs,
+  type ChangeOptions,
+  explainSkip,
+  type JobAction,
+  REFUSALS,
+} from './changes.ts'
 import { isJobId } from './filter.ts'
 import { type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
@@ -170,7 +177,8 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   }
   if (!isAll) {
     const count = await run((await findOne(call)).database)
-    if (count === 0) throw explainRefusal(verb, (await findOne(call)).job, revision, skipped.firstReason)
+    if (count === 0)
+      throw explainRefusal(verb, (await findOne(call)).job, revision, skipped.firstReason)
     return { count, notes: [] }
   }
   const isPreview = parameters.flag('dryRun') === true
@@ -183,10 +191,14 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   return { count: counts.reduce((sum, each) => sum + each, 0), notes, ...preview }
 }
 
-function readAction({ parameters, operator }: OperationCall, verb: Verb): readonly [JobAction, ChangeOptions] {
+function readAction(
+  { parameters, operator }: OperationCall,
+  verb: Verb,
+): readonly [JobAction, ChangeOptions] {
   const assumed = parameters.oneOf('assume', ['succeeded', 'failed'])
   const result = parameters.optionalText('result')
-  if (result !== undefined && assumed !== 'succeeded') throw usage('--result needs --assume succeeded')
+  if (result !== undefined && assumed !== 'succeeded')
+    throw usage('--result needs --assume succeeded')
   if (assumed === undefined) return [verb, { allow: readAllowed(parameters) }]
   if ((operator.reason ?? '').trim() === '')
     throw usage('--assume needs --reason, which says how you established the outcome')
@@ -214,7 +226,10 @@ class SkippedJobs {
   add(job: Candidate): void {
     const reason = explainSkip(job, this.#options)
     const { count = 0, ids = [] } = this.#byReason.get(reason) ?? {}
-    this.#byReason.set(reason, { count: count + 1, ids: [...ids, job.id].slice(0, EXAMPLE_IDS_MAX) })
+    this.#byReason.set(reason, {
+      count: count + 1,
+      ids: [...ids, job.id].slice(0, EXAMPLE_IDS_MAX),
+    })
   }
 
   describe(): string[] {

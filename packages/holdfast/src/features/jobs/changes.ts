@@ -23,7 +23,13 @@ import {
 import type { ChangeReport, RepairOptions } from '../../model/index.ts'
 import { eraseKeysSql } from './erase-keys.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
-import { describeRisks, findUnnamed, type FoundRisk, hasUnnamedRiskSql, JOB_RISKS_SQL } from './risks.ts'
+import {
+  describeRisks,
+  findUnnamed,
+  type FoundRisk,
+  hasUnnamedRiskSql,
+  JOB_RISKS_SQL,
+} from './risks.ts'
 import { findAll } from './search.ts'
 import { type Bind, buildStatement, matchesSql, type Selection } from './selection.ts'
 import { IS_ERASED_SQL } from './snapshots.ts'
@@ -217,7 +223,12 @@ export interface Candidate extends Readonly<Record<'name' | 'tenant' | 'id', str
 }
 
 /** Returns the columns that say whether the row `job` can be changed. */
-export function decisionSql(bind: Bind, action: JobAction, selection: Selection, options: ChangeOptions): string {
+export function decisionSql(
+  bind: Bind,
+  action: JobAction,
+  selection: Selection,
+  options: ChangeOptions,
+): string {
   const risks = action === 'retry' ? JOB_RISKS_SQL : `'[]'::json`
   return `${ACTIONS[action].refusalSql(bind, selection, options)} as refusal, ${risks} as risks`
 }
@@ -313,7 +324,9 @@ export async function changeBatch(
     // Some clients cannot read a column of the type `void`.
     if (batch.some((each) => each.name === name)) await executor.query(`${text}::text`, params)
   }
-  const { text, params } = buildStatement((bind) => changeSql(bind, action, selection, batch, options))
+  const { text, params } = buildStatement((bind) =>
+    changeSql(bind, action, selection, batch, options),
+  )
   const { rows } = await executor.query<{ jobs: string }>(text, params)
   const jobs: readonly Candidate[] = JSON.parse(rows[0]?.jobs ?? '[]')
   const { tells } = ACTIONS[action]
@@ -335,8 +348,10 @@ export async function changeJobs(
   options: ChangeOptions = {},
 ): Promise<ChangeReport> {
   const { isDryRun = false, onBatch, onSkip } = options
-  const statuses = given.statuses ?? (given.ids === undefined ? ACTIONS[action].statuses : undefined)
-  const columns = (bind: Bind): string => `name, tenant, id, ${decisionSql(bind, action, given, options)}`
+  const statuses =
+    given.statuses ?? (given.ids === undefined ? ACTIONS[action].statuses : undefined)
+  const columns = (bind: Bind): string =>
+    `name, tenant, id, ${decisionSql(bind, action, given, options)}`
   const isInBatch = ({ refusal }: Candidate): boolean => refusal === null || action === 'withdraw'
   const tally = new ChangeTally()
   for await (const found of findAll<Candidate>(store.executor, { ...given, statuses }, columns)) {

@@ -60,7 +60,9 @@ export function hasUnnamedRiskSql(allow: readonly Risk[] = []): string {
 export function describeRisks(found: readonly FoundRisk[]): { problem: string; fix: string } {
   const names = RISKS.filter((name) => found.some(({ risk }) => risk === name))
   const options = names.map((name) => `--allow ${name}`).join(' ')
-  const assume = names.includes('duplicate') ? ' To record an unknown outcome instead, use `--assume`.' : ''
+  const assume = names.includes('duplicate')
+    ? ' To record an unknown outcome instead, use `--assume`.'
+    : ''
   return {
     problem: found.map(({ problem }) => problem).join(', and '),
     fix: `Find out what has happened. To run it anyway, pass \`${options}\`.${assume}`,

@@ -474,10 +474,7 @@ export function retryRun(
       if (isIdle) notes.push('It becomes stuck again unless the cause has been removed.')
       if (row.eventTypes.length > 0)
         notes.push(`It holds events that no wait has taken: ${row.eventTypes.join(', ')}.`)
-      return [
-        { ...report, ...preview, notes },
-        isDryRun ? undefined : describeAction(run, report),
-      ]
+      return [{ ...report, ...preview, notes }, isDryRun ? undefined : describeAction(run, report)]
     },
   })
 }
@@ -529,7 +526,12 @@ class RunRefused extends HoldfastError {
   }
 }
 
-function refuse({ name, id }: RunName, problem: string, fix: string, risks: readonly FoundRisk[] = []): HoldfastError {
+function refuse(
+  { name, id }: RunName,
+  problem: string,
+  fix: string,
+  risks: readonly FoundRisk[] = [],
+): HoldfastError {
   return new RunRefused(
     `the run of '${name}' with the ID '${toStoredText(id)}' ${problem}`,
     fix,

@@ -141,6 +141,8 @@ function summarize({ steps, children, notes }: RepairReport, hasNotes: boolean):
     ...steps.map(rename('')),
     ...children.flatMap((child) => child.steps.map(rename(`${child.name}/`))),
   ]
-  const general = hasNotes ? notes.map((note) => withoutIds(note.replace(/^(child \S+) .*?: /, '$1: '))) : []
+  const general = hasNotes
+    ? notes.map((note) => withoutIds(note.replace(/^(child \S+) .*?: /, '$1: ')))
+    : []
   return new Set(describeRepair({ steps: all, children: [], notes: general }))
 }

@@ -250,7 +250,11 @@ function toUnfitRun(
  *
  * @throws HF_DB_*
  */
-export async function checkRuns(database: Database, service: Service, others: readonly string[]): Promise<ReleaseCheck> {
+export async function checkRuns(
+  database: Database,
+  service: Service,
+  others: readonly string[],
+): Promise<ReleaseCheck> {
   const checker = new Checker(database, service, { isSample: false })
   const result = { checked: 0, unfitCount: 0, parkedCount: 0, unfit: new Array<UnfitRun>() }
   const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)

@@ -105,7 +105,10 @@ export function planRepair(
 }
 
 /** Throws if `repeat` has a name that selects nothing, which is probably a typing error. @throws RepairRefused */
-export function assertStepsExist([root, ...below]: readonly [RunRepair, ...RunRepair[]], repeat: readonly string[]): void {
+export function assertStepsExist(
+  [root, ...below]: readonly [RunRepair, ...RunRepair[]],
+  repeat: readonly string[],
+): void {
   const names = [
     ...root.run.journal.entries.map(({ name }) => name),
     ...below.flatMap((each) => each.steps.map(({ name }) => `${each.run.name}/${name}`)),
@@ -219,7 +222,10 @@ class RepairPlanner {
     if (hasEnded(journal.get(ON_COMPENSATED)?.step))
       this.#addRisk('handled', 'has committed its `onCompensated`')
     if (hasEvents)
-      this.#addRisk('handled', 'holds an event whose sender may have been told that it came too late')
+      this.#addRisk(
+        'handled',
+        'holds an event whose sender may have been told that it came too late',
+      )
   }
 
   #addRisk(risk: Risk, problem: string): void {
@@ -315,7 +321,9 @@ class RepairPlanner {
       entry.step.state === 'failed' ? mayReplace(each, entry) : follows(each, entry),
     )
     // The pivot of `pay:2` pays for another item than `pay:1`.
-    const pivot = followers.find((each) => hasPivot(each) && stepGroupOf(each.name) !== stepGroupOf(entry.name))
+    const pivot = followers.find(
+      (each) => hasPivot(each) && stepGroupOf(each.name) !== stepGroupOf(entry.name),
+    )
     const follower = pivot ?? followers[0]
     if (follower !== undefined)
       this.#addRisk(
@@ -431,7 +439,10 @@ class RepairPlanner {
     if (wasUndone(entry)) this.#addRisk('compensated', `has undone step '${entry.name}'`)
     const hasRun = hasRunUnrecorded(entry) || entry.children?.pivot !== undefined
     if (assumption.outcome === 'failed' && hasRun)
-      this.#addRisk('duplicate', `has had an effect in step '${entry.name}', which its function may now replace`)
+      this.#addRisk(
+        'duplicate',
+        `has had an effect in step '${entry.name}', which its function may now replace`,
+      )
     const open = hasEnded(taskOf(entry)) ? this.#renew(entry) : this.#current(entry)
     assumeOutcome(journal, open, assumption, this.#request)
     if (entry.children !== undefined)
@@ -497,9 +508,18 @@ class RepairPlanner {
     const isUnknown = setback?.code === 'HF_OUTCOME_UNKNOWN'
     const isExpired = (effect === 'possible' || isUnknown) && expiresAtMs <= nowMs
     if (isExpired)
-      this.#addRisk('duplicate', `has sent step '${name}' with an idempotency key that may have expired`)
-    else if (isUnknown || (entry.undo === undefined && hasThrownOnce(entry) && !hasRunUnrecorded(entry)))
-      this.#addRisk('duplicate', `has step '${name}' with \`maxAttempts: 1\`, which may have taken effect`)
+      this.#addRisk(
+        'duplicate',
+        `has sent step '${name}' with an idempotency key that may have expired`,
+      )
+    else if (
+      isUnknown ||
+      (entry.undo === undefined && hasThrownOnce(entry) && !hasRunUnrecorded(entry))
+    )
+      this.#addRisk(
+        'duplicate',
+        `has step '${name}' with \`maxAttempts: 1\`, which may have taken effect`,
+      )
     else if (hasRunUnrecorded(entry))
       this.#addRisk('duplicate', `has run step '${name}', but could not save its result`)
     // The retention of the key begins again. A declared compensation depends on that of its call.
@@ -531,7 +551,10 @@ class RepairPlanner {
     })
     const handler = handlers.find(hasPivot) ?? handlers[0]
     if (handler !== undefined)
-      this.#addRisk(hasPivot(handler) ? 'duplicate' : 'handled', `ran step '${handler.name}' after '${failed.name}' had failed`)
+      this.#addRisk(
+        hasPivot(handler) ? 'duplicate' : 'handled',
+        `ran step '${handler.name}' after '${failed.name}' had failed`,
+      )
   }
 
   #reopenChildren(entry: Entry, known: Children): void {
@@ -601,8 +624,16 @@ class RepairPlanner {
         const isFutile = (skipped += 1) === candidates.length && !this.#isOneOfGroup(entry)
         // Leaving out a child could give the function a failure that it has never had, and so start a fallback.
         if (!this.#isRepeated(entry))
-          throw new RepairRefused(problem, `${error.fix} To go on without that child, pass \`--repeat ${this.#nameOf(entry)}\`.`)
-        if (isFutile) throw new RepairRefused(problem, error.fix, error.risks.map((each) => ({ ...each, problem: aboutChild(child, each.problem) })))
+          throw new RepairRefused(
+            problem,
+            `${error.fix} To go on without that child, pass \`--repeat ${this.#nameOf(entry)}\`.`,
+          )
+        if (isFutile)
+          throw new RepairRefused(
+            problem,
+            error.fix,
+            error.risks.map((each) => ({ ...each, problem: aboutChild(child, each.problem) })),
+          )
         repair.notes.push(`It ${problem}. That child does not run again. ${error.fix}`)
       }
     }
@@ -621,8 +652,12 @@ class RepairPlanner {
     // The step notes its own cancellation in a job that it cannot stop.
     const risks = job.risks.filter(({ risk }) => risk !== 'canceled' || entry.undo === undefined)
     if (job.isCanceled && job.hasStarted && !repeatableJobs.includes(job.name))
-      risks.push({ risk: 'duplicate', problem: 'was interrupted, and is not declared with more than one attempt' })
-    if (job.isCanceled && !wasCanceledByStep) risks.push({ risk: 'canceled', problem: 'was canceled' })
+      risks.push({
+        risk: 'duplicate',
+        problem: 'was interrupted, and is not declared with more than one attempt',
+      })
+    if (job.isCanceled && !wasCanceledByStep)
+      risks.push({ risk: 'canceled', problem: 'was canceled' })
     this.#adoptRisks(entry, job, risks)
     this.#repair.jobs.push(job)
   }

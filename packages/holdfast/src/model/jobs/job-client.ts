@@ -214,9 +214,13 @@ export interface JobWaiter extends JobReader {
  *
  * @throws HF_JOB_INVALID (effect none) if the filter is empty or invalid, or has a field that is `undefined`.
  */
-export interface JobChange<Options = Record<never, never>> {
-  (jobs: JobNames<never>, id: string, options?: TenantOption & Options): Promise<ChangeReport>
-  <Input = unknown>(jobs: JobNames<Input>, filter: JobFilter<NoInfer<Input>>, options?: Options): Promise<ChangeReport>
+export interface JobChange<Options = never> {
+  (jobs: JobNames<never>, id: string, options?: TenantOption | (TenantOption & Options)): Promise<ChangeReport>
+  <Input = unknown>(
+    jobs: JobNames<Input>,
+    filter: JobFilter<NoInfer<Input>>,
+    options?: Options,
+  ): Promise<ChangeReport>
 }
 
 /** The `jobs` of a client that has no transaction. Each call commits by itself. */

@@ -114,9 +114,7 @@ export const child = flow('child', async (w, order, request) => {
 })
 
 /** Fails with nothing to undo, for which the two versions have different statuses. */
-export const declined = flow('declined', (w) =>
-  w.step('ask', reject, { retry: ['1ms'] }),
-)
+export const declined = flow('declined', (w) => w.step('ask', reject, { retry: ['1ms'] }))
 
 export const parent = flow('parent', async (w, order) => {
   try {

@@ -184,7 +184,9 @@ async function retryJobs(
   const entry = {
     kind: 'job',
     name: parameters.text('queue'),
-    action: [describeGroupAction('retry', batch), ...allow.map((risk) => `allowing ${risk}`)].join(', '),
+    action: [describeGroupAction('retry', batch), ...allow.map((risk) => `allowing ${risk}`)].join(
+      ', ',
+    ),
   }
   const done =
     parameters.flag('dryRun') === true || batch.length === 0
@@ -201,7 +203,8 @@ async function retryJobs(
 }
 
 function outcomeOf({ refusal, risks }: Candidate, allow: readonly Risk[]): RepairOutcome {
-  if (refusal !== 'risk') return { isRepaired: refusal === null, lines: [LINES[refusal ?? 'retried']] }
+  if (refusal !== 'risk')
+    return { isRepaired: refusal === null, lines: [LINES[refusal ?? 'retried']] }
   const unnamed = findUnnamed(risks, allow)
   const lines = [`It ${describeRisks(unnamed).problem}.`]
   return { isRepaired: false, lines, risks: unnamed.map(({ risk }) => risk) }
