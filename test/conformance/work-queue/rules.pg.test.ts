@@ -399,9 +399,9 @@ function failures(open: Open, { table, hasJobFeatures }: Driver): void {
     await rig.assertItem('a', hasJobFeatures ? 'parked' : 'scheduled')
     bad = ''
     await rig.time.advance(5 * MINUTE)
-    await rig.assertItem('a', 'failed', { failures: 1, error: 'TypeError: broken' })
+    await rig.assertItem('a', 'failed', { failures: 2, error: 'TypeError: broken' })
     assert.deepEqual(await readLog(rig.db), ['b', 'a'])
-    rig.assertStarted('a b')
+    rig.assertStarted('a b a b')
   })
 
   test('an unreadable input parks that item alone, until a deploy repairs it', async () => {

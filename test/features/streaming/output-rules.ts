@@ -167,7 +167,7 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
         retry: ['1ms'],
       }),
     )
-    assert.deepEqual(await live.take(), ['a', 'failed'])
+    assert.deepEqual(await live.take(), ['a', 'reload', 'a', 'failed'])
   })
 
   test('a new cycle starts with a reload', async () => {
