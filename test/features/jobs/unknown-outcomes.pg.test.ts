@@ -5,19 +5,23 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, type Risk } from 'holdfast'
 import { z } from 'zod'
+import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { startRepairs } from '../workflows/repair-rig.ts'
 
 test('a job with one attempt', async (t) => {
   const ledger: string[] = []
+  let slow = Promise.withResolvers<void>()
   const pay = job({
     name: 'pay',
     input: z.string(),
     result: z.string(),
     retry: { maxAttempts: 1 },
     onDuplicate: 'ignore-until-finished',
-    run({ input, fail, retryAfter, attempt }) {
+    async run({ input, fail, retryAfter, attempt }) {
       ledger.push(`sent ${input}`)
+      if (input.startsWith('slow')) await slow.promise
+      if (input === 'slow and busy') return retryAfter('1ms')
       if (attempt > 1) return input === 'key' ? retryAfter('1h') : 'receipt'
       if (input === 'declined') return fail('declined')
       throw new Error('504')
@@ -38,7 +42,8 @@ test('a job with one attempt', async (t) => {
 
   await t.test('is recorded as succeeded, with a result and an audit entry', async () => {
     const id = await start('a')
-    assert.match(await app.cli(`jobs retry pay ${id} --assume=succeeded`), /needs --reason/)
+    assert.match(await app.cli(`jobs retry pay ${id} --assume=failed`), /needs --reason/)
+    assert.match(await app.cli(`jobs retry pay ${id} --assume=succeeded --reason=paid`), /--result/)
     await app.cli(`jobs retry pay ${id} --assume=succeeded --result="r7" --reason=paid`)
     assert.partialDeepStrictEqual(await jobs.get(pay, id), { status: 'completed', result: 'r7' })
     assert.deepEqual(await queryOnce(app.url, 'select action, reason from hf.audit'), [
@@ -70,11 +75,24 @@ test('a job with one attempt', async (t) => {
       ['declined', 'handled'],
     ] as const) {
       const id = await start(input)
-      assert.equal(await jobs.cancel(pay, id), 'too-late')
+      assert.equal((await jobs.cancel(pay, { uniqueKey: input })).skipped, 1)
       assert.match(await reasonOf(id, risk), /pass `--allow canceled`/)
       await jobs.retry(pay, id, { allow: [risk, 'canceled'] })
       await settle()
       assert.equal((await jobs.get(pay, id))?.status, 'completed')
+    }
+  })
+
+  await t.test('is too late to cancel while it runs, and then never starts again', async () => {
+    for (const [input, status] of [['slow', 'parked'], ['slow and busy', 'canceled']] as const) {
+      ledger.length = 0
+      slow = Promise.withResolvers()
+      const { id } = await jobs.enqueue(pay, input)
+      await eventually(() => ledger.length > 0)
+      assert.equal(await jobs.cancel(pay, id), 'too-late')
+      slow.resolve()
+      await settle()
+      assert.deepEqual([(await jobs.get(pay, id))?.status, ledger.length], [status, 1])
     }
   })
 

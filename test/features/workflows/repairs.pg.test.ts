@@ -14,6 +14,8 @@ import {
 import { postgres } from '../../support/databases.ts'
 import { database, Gate, JobRig, media } from '../jobs/rig.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { changeJobs } from '../../../packages/holdfast/src/features/jobs/changes.ts'
+import { JOBS } from '../../../packages/holdfast/src/features/jobs/snapshots.ts'
 import { RUNS } from '../../../packages/holdfast/src/features/workflows/snapshots.ts'
 import { quick, Vendor } from './repair-rig.ts'
 
@@ -45,7 +47,17 @@ const wire = job(media, database, {
   input: z.string(),
   retry: { maxAttempts: 1 },
   run({ input }) {
-    if (scriptOf(input).vendor.effects.push('wire') === 2) throw new Error('504 Gateway Timeout')
+    if (scriptOf(input).vendor.effects.push('wire') === 1) throw new Error('504 Gateway Timeout')
+  },
+})
+
+const mail = job(media, database, {
+  name: 'mail',
+  input: z.string(),
+  run({ input, fail, retryAfter }) {
+    const { vendor } = scriptOf(input)
+    if (vendor.down === undefined) return void vendor.effects.push(input.slice(-1))
+    return vendor.down.test(input) ? fail('503') : retryAfter('1h')
   },
 })
 
@@ -56,7 +68,7 @@ let rig: JobRig
 
 before(
   async () =>
-    void (rig = await JobRig.open(postgres, { workflows: [main, item, hooked], jobs: [wire] })),
+    void (rig = await JobRig.open(postgres, { workflows: [main, item, hooked], jobs: [wire, mail] })),
 )
 after(() => rig[Symbol.asyncDispose]())
 
@@ -451,21 +463,37 @@ suite('a repair', () => {
     const vendor = new Vendor()
     const run = await start(vendor, {
       async main(w) {
+        const wired = w.child('wire', wire, w.id)
+        await w.sleep('pause', '1s')
         await w.step('debit', vendor.apply('debit'), vendor.undo)
-        await w.child('wire', wire, w.id)
+        await wired
       },
     })
-    await rig.time.advanceUntil(() => vendor.effects.includes('wire'))
+    await rig.time.advanceUntil(() => vendor.effects.length === 2)
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     const isParked = `select from hf.job where name = 'wire' and status = 'parked' and cancel_reason is not null`
     await rig.time.advanceUntil(async () => (await rig.db.query(isParked)).rows.length > 0)
     await run.until('compensating')
-    assert.deepEqual(vendor.effects, ['debit', 'wire'])
+    assert.deepEqual(vendor.effects, ['wire', 'debit'])
 
-    await rig.handle(({ jobs }) => jobs.cancel(wire, { status: 'parked' }), 'acme')
+    await changeJobs(operatorStore(rig.db), 'cancel', { kind: JOBS, bucketSql: 'true', names: ['wire'] })
     await run.until('compensated')
     await run.retryAllowing(['duplicate', 'compensated', 'canceled'])
     await run.until('completed')
+  })
+
+  test('runs the jobs that their step has canceled, but not one that the application has', async () => {
+    const vendor = new Vendor(/\.1$/)
+    const run = await afterOutage('failed', vendor, {
+      main: (w) => w.fanOut('all', mail, { items: itemsOf(w).map(({ id }) => id) }),
+    })
+    const input = `${run.target.id.replace('@acme/', '')}.3`
+    await rig.handle(async ({ jobs }) => jobs.cancel(mail, (await jobs.list(mail, { input })).items[0]?.id ?? ''), 'acme')
+
+    await assert.rejects(run.retry(), { fix: /--allow canceled/ })
+    await run.retry({ repeat: ['all'] })
+    await rig.time.advanceUntil(async () => (await run.until('failed')).audit.length > 0)
+    assert.ok(!vendor.effects.includes('3'))
   })
 
   test('undoes nothing while the only attempt of a step has no outcome', async () => {

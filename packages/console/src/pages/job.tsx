@@ -149,9 +149,9 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
       ))}
       {assume === 'succeeded' && (
         <label class="field">
-          Its result as JSON, if it declares one
+          Its result as JSON, or null if it declares none
           <textarea
-            class="mono"
+            class="mono" required
             rows={3}
             value={result}
             onInput={(event) => setResult(event.currentTarget.value)}
@@ -160,7 +160,7 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
       )}
     </>
   )
-  const given = (assume === 'succeeded' && result.trim()) || undefined
+  const given = assume === 'succeeded' ? result : undefined
   return (
     <ConfirmDialog
       title="Record the outcome"

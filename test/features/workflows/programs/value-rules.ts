@@ -226,7 +226,8 @@ export const VALUE_RULES: Rules = {
       if (sent === undefined && end.atMs < dueMs - 500) yield `${end.path} has ended early`
       const mayBeHeld = ledger
         .attempts('post', parentOf(end.path))
-        .some(({ path }) => ledger.effectAt(path).role === 'payout')
+        .map(({ path }) => ledger.effectAt(path))
+        .some((each) => each.role === 'payout' || each.via === 'single attempt')
       if (
         !isReliable ||
         mayBeHeld ||

@@ -197,17 +197,17 @@ function readAction(
 ): readonly [JobAction, ChangeOptions] {
   const assumed = parameters.oneOf('assume', ['succeeded', 'failed'])
   const result = parameters.optionalText('result')
-  if (result !== undefined && assumed !== 'succeeded')
-    throw usage('--result needs --assume succeeded')
+  if ((result !== undefined) !== (assumed === 'succeeded'))
+    throw usage('--assume succeeded and --result need each other', 'Pass what the job returns as JSON, or `--result null` if it declares no result.')
   if (assumed === undefined) return [verb, { allow: readAllowed(parameters) }]
   if ((operator.reason ?? '').trim() === '')
     throw usage('--assume needs --reason, which says how you established the outcome')
+  if (result === undefined) return ['assumeFailed', {}]
   try {
-    JSON.parse(result ?? 'null')
+    return ['assumeSucceeded', JSON.parse(result) === null ? {} : { result }]
   } catch {
     throw usage('--result must be JSON')
   }
-  return [assumed === 'failed' ? 'assumeFailed' : 'assumeSucceeded', { result }]
 }
 
 /** Counts the jobs that a change skips for each reason. */

@@ -31,7 +31,7 @@ import {
   JOB_RISKS_SQL,
 } from './risks.ts'
 import { findAll } from './search.ts'
-import { type Bind, buildStatement, matchesSql, type Selection } from './selection.ts'
+import { type Bind, buildStatement, listSql, matchesSql, type Selection, STARTED_AT_SQL } from './selection.ts'
 import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
 import { hasHashSql, UNIQUE_KEY_SQL } from './unique-keys.ts'
@@ -50,7 +50,7 @@ export const REFUSALS = {
   needed: 'The run that has started it still needs it. Erase that run when it has ended.',
   superseded: 'A later job has its unique key. Retry that job, or enqueue a new one.',
   unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
-  unknown: 'It may have taken effect, so it waits for an operator.',
+  unknown: 'Its only attempt may have taken effect, so only an operator can cancel it.',
   known: 'It is not parked with an unknown outcome.',
 } as const
 
@@ -97,6 +97,8 @@ export const ERASE_SQL = `(input, result, progress, attempt_history, final_error
 
 /** The options of a change. */
 export interface ChangeOptions extends RepairOptions {
+  /** For `withdraw`, the names that are declared with `maxAttempts: 1`. */
+  readonly singleAttempts?: readonly string[]
   /** For `assumeSucceeded`, the result as JSON text. */
   readonly result?: string | undefined
   /** True to report what would change. */
@@ -148,7 +150,14 @@ function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOpti
 }
 
 /** Notes that a job is no longer wanted, without ending it. `repaired-children.ts` of workflows reads `wakes`. */
-export const NOTE_CANCELLATION_SQL: string = `cancel_reason = 'Canceled', wakes = wakes + 1`
+const NOTE_CANCELLATION_SQL = `cancel_reason = 'Canceled', wakes = wakes + 1`
+
+/**
+ * Returns the condition for a job whose only attempt may have taken effect or may still do so. Only an operator cancels
+ * it, because the application or its run would refund it then. `isSingle` is the SQL for `maxAttempts: 1`.
+ */
+export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
+  or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`
 
 /** What can be done to a job. */
 export type JobAction =
@@ -166,22 +175,24 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   cancel: {
     statuses: ['unfinished'],
     refusalSql: () => `case ${HAS_ENDED} end`,
-    assignmentsSql: () => CANCEL_SQL,
+    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
     tells: 'canceled',
   },
-  // The application would take the answer `canceled` for proof that a job has had no effect, and so it cannot
-  // cancel one with an unknown outcome. `changeSql` notes its wish instead.
+  // The application's `cancel`. Where that comes too late, `changeSql` still notes it.
   withdraw: {
-    statuses: ['unfinished'],
-    refusalSql: () => `case ${HAS_ENDED} when ${IS_OUTCOME_UNKNOWN_SQL} then 'unknown' end`,
-    assignmentsSql: () => CANCEL_SQL,
+    statuses: ['unfinished', 'failed'],
+    refusalSql: (bind, _, { singleAttempts = [] }) => `case ${HAS_ENDED}
+      when ${mayTakeEffectSql(`job.name = any(${listSql(bind, singleAttempts)})`)} then 'unknown'
+    end`,
+    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
     tells: 'canceled',
   },
   retry: {
     statuses: ['scheduled', 'ready', 'parked', 'failed'],
     refusalSql: retryRefusalSql,
-    assignmentsSql: () =>
-      `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null, unique_key = ${UNIQUE_KEY_SQL}`,
+    // A job that has only its `onFailed` left does not need its key.
+    assignmentsSql: () => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null,
+      unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
     tells: 'enqueued',
   },
   assumeSucceeded: {
@@ -283,7 +294,8 @@ function changeSql(
       where ${action === 'withdraw'}
         and (name, tenant, id) = (job_name, job_tenant, job_id)
         and is_match
-        and (refusal = 'unknown' or status = 'failed')
+        and refusal is not null
+        and status <> 'completed'
         and ${isHeldSql('job_bucket')}
     ),
     cooled as (

@@ -93,12 +93,15 @@ export function createJobWriter(
       withCall(withStore, jobs, (call) =>
         changeJobs(call.store, action, toChangeSelection(call, target, options)),
       )
-  const cancel = (jobs: unknown, target: string | JobFilter, options?: TenantOption) => {
-    if (typeof target === 'string')
-      return change('withdraw')(jobs, target, options).then(describeCancellation)
-    const isDeliberate = [target?.status].flat().includes('parked')
-    return change(isDeliberate ? 'cancel' : 'withdraw')(jobs, target, options)
-  }
+  const cancel = (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
+    withCall(withStore, jobs, async (call) => {
+      const singleAttempts = [...call.jobs, ...call.store.declared].flatMap(({ name, retry }) =>
+        retry.maxAttempts === 1 ? name : [],
+      )
+      const selection = toChangeSelection(call, target, options)
+      const report = await changeJobs(call.store, 'withdraw', selection, { singleAttempts })
+      return typeof target === 'string' ? describeCancellation(report) : report
+    })
   return {
     ...createJobReader(toRead),
     // The type of `target` decides that of the result, as the overloads say.

@@ -5,7 +5,7 @@
  * jobs on the work queue.
  */
 export type { JobResults } from './admin-operations.ts'
-export { ERASE_SQL, NOTE_CANCELLATION_SQL } from './changes.ts'
+export { ERASE_SQL, mayTakeEffectSql } from './changes.ts'
 export { eraseKeysSql } from './erase-keys.ts'
 export { createJobWait, createJobWriter, type WithJob } from './client.ts'
 export {

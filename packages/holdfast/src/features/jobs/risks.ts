@@ -33,8 +33,8 @@ const JOB_RISKS = [
   },
   {
     risk: 'canceled',
-    problem: 'is no longer wanted by the application, which has tried to cancel it',
-    sql: 'cancel_reason is not null',
+    problem: 'is no longer wanted, because someone has asked to cancel it',
+    sql: 'cancel_reason is not null or is_canceled',
   },
 ] as const
 

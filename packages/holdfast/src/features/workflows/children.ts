@@ -15,7 +15,7 @@ import { type Database, queryByIndex, type Transaction } from '../../db/index.ts
 import { unqualifyId } from '../../execution/auth/index.ts'
 import type { ServiceContext } from '../../execution/context/index.ts'
 import { usesReceipts } from '../../execution/index.ts'
-import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, setStatusSql } from '../../execution/work/index.ts'
+import { CANCEL_SQL, setStatusSql } from '../../execution/work/index.ts'
 import { describeIssues } from '../../model/index.ts'
 import {
   capture,
@@ -34,7 +34,7 @@ import {
   type JobAccess,
   type JobParent,
   toJobRow,
-  NOTE_CANCELLATION_SQL,
+  mayTakeEffectSql,
 } from '../jobs/index.ts'
 import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
 import type { Journal } from './journal.ts'
@@ -88,17 +88,14 @@ const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): str
 /** Marks one unfinished child, so that its end wakes the parent (D2). It changes no row if all have ended. */
 const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
 
-/**
- * Asks the unfinished jobs to stop, unless `$2` says that they have only one attempt and that may have begun. The step
- * waits for such a job, and an operator settles it if its outcome is unknown (P11 in `planner.ts`).
- */
-const CANCEL_JOBS = changeSql(
-  CANCEL_SQL,
-  `= ${open} and not (${IS_OUTCOME_UNKNOWN_SQL} or $2 and started_at is not null and status <> 'scheduled')`,
-)
+/** Notes the cancellation in the unfinished jobs, with the reason $2. None of them starts again. */
+const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
 
-/** Notes the cancellation in the jobs that `CANCEL_JOBS` leaves out. */
-const NOTE_CANCELLATION = changeSql(NOTE_CANCELLATION_SQL, `= ${open}`)
+/**
+ * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
+ * such a job, and an operator settles it if its outcome is unknown (P11 in `planner.ts`).
+ */
+const CANCEL_JOBS = changeSql(`${CANCEL_SQL}, cancel_reason = $2`, `= ${open} and not ${mayTakeEffectSql('$3')}`)
 
 /**
  * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot (D4), so the next
@@ -483,14 +480,14 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   }
   if (isJob || children.mayUndo) {
     const { rowCount } = await (isJob
-      ? query(look, CANCEL_JOBS, access.job.retry.maxAttempts === 1)
+      ? query(look, CANCEL_JOBS, PARENT_REASON, access.job.retry.maxAttempts === 1)
       : query(look, UNDO_RUNS, PARENT_REASON))
     if (rowCount > 0) {
       await access.onChange(isJob ? 'canceled' : 'enqueued', [])
       return { kind: 'waiting', children }
     }
   }
-  if (isJob && (await query(look, NOTE_CANCELLATION)).rowCount > 0)
+  if (isJob && (await query(look, NOTE_CANCELLATION, PARENT_REASON)).rowCount > 0)
     return { kind: 'waiting', children }
   if ((await query(look, AWAIT_LAST)).rowCount > 0)
     return { kind: 'waiting', children, seenWakes: look.wakes }

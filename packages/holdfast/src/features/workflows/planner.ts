@@ -101,6 +101,11 @@ function endOf({ step }: Entry): number {
   return hasEnded(step) ? step.endedAtMs : 0
 }
 
+/** Children that are still at work are stopped first, because one of them may have an unknown outcome (P11). */
+function rankForUndo({ children, step }: Entry): number {
+  return Number(children !== undefined && !hasEnded(step))
+}
+
 class Planner {
   readonly #journal: Journal
   readonly #circumstances: Circumstances
@@ -753,7 +758,7 @@ class Planner {
     if (entries.some(isUnsettled)) return this.#parkForOperator()
     const [last] = entries
       .filter((each) => this.#attempts.needsUndo(each))
-      .toSorted((one, other) => other.position - one.position)
+      .toSorted((one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position)
     if (last !== undefined) await this.#attempts.undo(last)
     else if (!this.#attempts.startOnCompensated(failure)) {
       this.#journal.end(failure)

@@ -127,6 +127,11 @@ function descendantsOf({ runs }: RunRepair): RunRepair[] {
   return runs.concat(runs.flatMap(descendantsOf))
 }
 
+/** Version 0.3 has not stored who canceled a job, so its parent may have. */
+function wasJobStopped({ isCanceled, cancelReason }: EndedJob): boolean {
+  return isCanceled && cancelReason?.startsWith(CANCELED_BY_PARENT) !== false
+}
+
 function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
   return failure?.reason === 'canceled' && failure.message.startsWith(CANCELED_BY_PARENT)
 }
@@ -604,19 +609,15 @@ class RepairPlanner {
         ))
     // The function has gone on without the children that had failed by themselves (F3).
     const keepsFailed = !isWanted && (isResultUsed || entry.step.state === 'succeeded')
-    // A step cancels its jobs only when it is compensated, and it fails only after one of them has ended.
-    const hasCanceledJobs =
-      (entry.undo !== undefined || entry.step.effect === 'none') &&
-      (entry.step.state !== 'failed' || jobs.some(({ isCanceled }) => !isCanceled))
     const candidates = [...runs, ...jobs].filter(
       (child) =>
-        !keepsFailed || ('journal' in child ? wasStoppedByParent(child) : child.isCanceled),
+        !keepsFailed || ('journal' in child ? wasStoppedByParent(child) : wasJobStopped(child)),
     )
     let skipped = 0
     for (const child of candidates) {
       try {
         if ('journal' in child) this.#includeRun(entry, child, { isResultUsed })
-        else this.#includeJob(entry, child, hasCanceledJobs)
+        else this.#includeJob(entry, child)
       } catch (error) {
         if (!(error instanceof RepairRefused)) throw error
         const problem = aboutChild(child, error.message)
@@ -647,17 +648,15 @@ class RepairPlanner {
     if (planned.kept.length > 0 || child.journal.header.cycle > 0) this.#repair.kept.push(entry)
   }
 
-  #includeJob(entry: Entry, job: EndedJob, wasCanceledByStep: boolean): void {
+  #includeJob(entry: Entry, job: EndedJob): void {
     const { repeatableJobs = [] } = this.#request
-    // The step notes its own cancellation in a job that it cannot stop.
-    const risks = job.risks.filter(({ risk }) => risk !== 'canceled' || entry.undo === undefined)
+    const isWanted = job.cancelReason?.startsWith(CANCELED_BY_PARENT) === true
+    const risks = job.risks.filter(({ risk }) => risk !== 'canceled' || !isWanted)
     if (job.isCanceled && job.hasStarted && !repeatableJobs.includes(job.name))
       risks.push({
         risk: 'duplicate',
         problem: 'was interrupted, and is not declared with more than one attempt',
       })
-    if (job.isCanceled && !wasCanceledByStep)
-      risks.push({ risk: 'canceled', problem: 'was canceled' })
     this.#adoptRisks(entry, job, risks)
     this.#repair.jobs.push(job)
   }

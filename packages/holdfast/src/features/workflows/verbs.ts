@@ -247,7 +247,7 @@ interface Action {
 }
 
 const CANCEL: Action = {
-  narrow: () => ({ statuses: ['unfinished'] }),
+  narrow: () => ({ statuses: ['unfinished', 'failed', 'compensated'] }),
   async apply({ store }, run) {
     const result = await cancelSelectedRun(store, run)
     if (result === 'canceled') return undefined

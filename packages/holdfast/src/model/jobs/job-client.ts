@@ -265,18 +265,15 @@ export interface JobWriter extends JobReader {
   /**
    * Cancels a job. It never starts again, and its `transaction` and `complete` commit nothing more. If it is running,
    * its signal aborts within about 3 seconds, and its status changes when its function has returned. Until then, its
-   * other calls and writes take effect. The result is `too-late` if it has completed or failed, or is parked with an
-   * unknown outcome. A retry of such a job then has the risk `canceled`.
+   * other calls and writes take effect. The result is `too-late` if it has completed or failed, or if it has
+   * `maxAttempts: 1` and is running or has an unknown outcome. A retry of such a job then has the risk `canceled`.
    */
   cancel(
     jobs: JobNames<never>,
     id: string,
     options?: TenantOption,
   ): Promise<'canceled' | 'too-late' | 'not-found'>
-  /**
-   * Cancels the unfinished jobs that match, as a `JobChange`. Those with an unknown outcome are skipped, unless the
-   * filter has the status `parked`.
-   */
+  /** Cancels the jobs that match, as a `JobChange`. Those for which it is too late are skipped. */
   cancel<Input = unknown>(
     jobs: JobNames<Input>,
     filter: JobFilter<NoInfer<Input>>,

@@ -226,7 +226,7 @@ export interface WorkflowWriter extends WorkflowReader {
     id: string,
     options?: TenantOption,
   ): Promise<CancelWorkflowResult>
-  /** Cancels the unfinished runs that match, as a `WorkflowChange`. One that is `pending` or `too-late` is skipped. */
+  /** Cancels the runs that match, as a `WorkflowChange`. One that is `pending`, `too-late` or has failed is skipped. */
   cancel<Input = unknown>(
     workflows: WorkflowNames<Input>,
     filter: WorkflowFilter<NoInfer<Input>>,
