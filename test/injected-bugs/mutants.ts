@@ -8,6 +8,7 @@ import { authorizationMutants } from './authorization-mutants.ts'
 import type { Patch } from './bug.ts'
 import { cutOverMutants } from './cut-over-mutants.ts'
 import { leaseMutants } from './lease-mutants.ts'
+import { ownClientMutants } from './own-client-mutants.ts'
 import { replicaMutants } from './replica-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
 import { reconciliationMutants } from './reconciliation-mutants.ts'
@@ -399,6 +400,7 @@ function totalBytes(`,
   ...reconciliationMutants,
   ...cutOverMutants,
   ...workQueueMutants,
+  ...ownClientMutants,
 ]
 
 function removeKeyLock(): Patch {

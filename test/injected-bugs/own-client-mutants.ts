@@ -1,0 +1,51 @@
+/**
+ * Mistakes in the guards of the application's own transaction, each with the test that detects it.
+ */
+import type { Patch } from './bug.ts'
+import type { Mutant } from './mutants.ts'
+
+function patch(file: string, original: string, replacement: string): Patch {
+  return { file: `packages/holdfast/src/db/sql-clients/${file}`, original, replacement }
+}
+
+/** The mutants of the option `db`, in the order of `docs/design/mutants.md`. */
+export const ownClientMutants: readonly Mutant[] = [
+  {
+    number: 'M102',
+    description: "the library's report of a commit is believed",
+    patches: [patch('client-transaction.ts', 'database.isServer === true &&', 'false &&')],
+    killedBy: {
+      file: 'test/conformance/routes/cases/respond-once-acknowledges-rolled-back-order.pg.test.ts',
+      test: 'an order is acknowledged only if it is stored, wherever the error falls',
+    },
+  },
+  {
+    number: 'M103',
+    description: 'a function of `db` may join an enclosing transaction',
+    patches: [patch('open-transaction.ts', 'open !== undefined && !open.gate.hasEnded', 'false')],
+    killedBy: {
+      file: 'test/conformance/own-clients/function.pg.test.ts',
+      test: 'O5: nothing commits if the function joins an enclosing transaction',
+    },
+  },
+  {
+    number: 'M104',
+    description: "Prisma's own timeout applies in a function of `db`",
+    patches: [
+      patch('libraries/prisma.ts', 'Math.max(options.timeout ?? 0, timeoutMs)', 'options.timeout'),
+    ],
+    killedBy: {
+      file: 'test/conformance/own-clients/prisma.pg.test.ts',
+      test: "P2: Prisma's timeout does not end a transaction of a function, not even its first",
+    },
+  },
+  {
+    number: 'M105',
+    description: 'a client that lacks a member is accepted',
+    patches: [patch('members.ts', 'if (missing !== undefined) throw', 'if (false) throw')],
+    killedBy: {
+      file: 'test/conformance/own-clients/members.pg.test.ts',
+      test: 'is refused before the callback',
+    },
+  },
+]
