@@ -12,11 +12,11 @@ import { invalidDeclaration } from './options.ts'
  * Pass the transaction to `work`. Except with Prisma, TypeORM and Sequelize, also pass the client that has opened it.
  *
  * @example
- * declare const pool: import('postgres').Sql
+ * declare const postgresJs: import('postgres').Sql
  * const db: TransactionFunction<import('postgres').TransactionSql> = (work, { tenant }) =>
- *   pool.begin(async (tx) => {
+ *   postgresJs.begin(async (tx) => {
  *     await tx`select set_config('app.tenant', ${tenant ?? ''}, true)`
- *     await work(tx, pool)
+ *     await work(tx, postgresJs)
  *   })
  */
 export type TransactionFunction<Tx> = (
