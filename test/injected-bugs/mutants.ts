@@ -9,6 +9,7 @@ import type { Patch } from './bug.ts'
 import { cutOverMutants } from './cut-over-mutants.ts'
 import { leaseMutants } from './lease-mutants.ts'
 import { ownClientMutants } from './own-client-mutants.ts'
+import { repairMutants } from './repair-mutants.ts'
 import { replicaMutants } from './replica-mutants.ts'
 import { moveMutants } from './move-mutants.ts'
 import { reconciliationMutants } from './reconciliation-mutants.ts'
@@ -401,6 +402,7 @@ function totalBytes(`,
   ...cutOverMutants,
   ...workQueueMutants,
   ...ownClientMutants,
+  ...repairMutants,
 ]
 
 function removeKeyLock(): Patch {

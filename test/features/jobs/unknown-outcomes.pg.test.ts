@@ -84,7 +84,10 @@ test('a job with one attempt', async (t) => {
   })
 
   await t.test('is too late to cancel while it runs, and then never starts again', async () => {
-    for (const [input, status] of [['slow', 'parked'], ['slow and busy', 'canceled']] as const) {
+    for (const [input, status] of [
+      ['slow', 'parked'],
+      ['slow and busy', 'canceled'],
+    ] as const) {
       ledger.length = 0
       slow = Promise.withResolvers()
       const { id } = await jobs.enqueue(pay, input)

@@ -68,7 +68,10 @@ let rig: JobRig
 
 before(
   async () =>
-    void (rig = await JobRig.open(postgres, { workflows: [main, item, hooked], jobs: [wire, mail] })),
+    void (rig = await JobRig.open(postgres, {
+      workflows: [main, item, hooked],
+      jobs: [wire, mail],
+    })),
 )
 after(() => rig[Symbol.asyncDispose]())
 
@@ -476,7 +479,11 @@ suite('a repair', () => {
     await run.until('compensating')
     assert.deepEqual(vendor.effects, ['wire', 'debit'])
 
-    await changeJobs(operatorStore(rig.db), 'cancel', { kind: JOBS, bucketSql: 'true', names: ['wire'] })
+    await changeJobs(operatorStore(rig.db), 'cancel', {
+      kind: JOBS,
+      bucketSql: 'true',
+      names: ['wire'],
+    })
     await run.until('compensated')
     await run.retryAllowing(['duplicate', 'compensated', 'canceled'])
     await run.until('completed')
@@ -488,7 +495,10 @@ suite('a repair', () => {
       main: (w) => w.fanOut('all', mail, { items: itemsOf(w).map(({ id }) => id) }),
     })
     const input = `${run.target.id.replace('@acme/', '')}.3`
-    await rig.handle(async ({ jobs }) => jobs.cancel(mail, (await jobs.list(mail, { input })).items[0]?.id ?? ''), 'acme')
+    await rig.handle(
+      async ({ jobs }) => jobs.cancel(mail, (await jobs.list(mail, { input })).items[0]?.id ?? ''),
+      'acme',
+    )
 
     await assert.rejects(run.retry(), { fix: /--allow canceled/ })
     await run.retry({ repeat: ['all'] })

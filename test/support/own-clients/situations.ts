@@ -124,6 +124,19 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
       await a.nest((nested) => nested.write('kept'))
     },
   },
+  'a nested transaction that is still open at the return': {
+    outcome: 'failed',
+    async work(a) {
+      const written = Promise.withResolvers<unknown>()
+      const nested = a.nest((inner) =>
+        inner
+          .write('half')
+          .then(written.resolve)
+          .then(() => a.reported),
+      )
+      await Promise.race([written.promise, a.detach(nested)])
+    },
+  },
   'an unawaited nested transaction that rolls back': {
     outcome: 'either',
     async work(a) {

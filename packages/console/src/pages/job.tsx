@@ -151,7 +151,8 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
         <label class="field">
           Its result as JSON, or null if it declares none
           <textarea
-            class="mono" required
+            class="mono"
+            required
             rows={3}
             value={result}
             onInput={(event) => setResult(event.currentTarget.value)}

@@ -38,7 +38,9 @@ test('no retry repeats a job, a step or a child job that has thrown in its only 
     assert.match(reasons[0]?.reason ?? '', /may have taken effect.*--allow duplicate/)
   }
 
-  await app.cli('jobs retry pay --all --error=504 --assume=succeeded --result=null --reason=paid --yes')
+  await app.cli(
+    'jobs retry pay --all --error=504 --assume=succeeded --result=null --reason=paid --yes',
+  )
   await app.cli('workflows retry step p1 --assume=succeeded --result=null --reason=paid')
   for (const each of [step, parent]) await app.until(each, 'p1', 'completed')
   assert.equal((await jobs.get(pay, id))?.status, 'completed')

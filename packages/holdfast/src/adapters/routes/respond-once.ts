@@ -117,12 +117,15 @@ export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
   ): Promise<unknown> => {
     assertKnownOptions('respondOnce', options, OPTIONS)
     const exchange = toExchange(target)
+    let thrown: Rollback | undefined
     const produce: Produce = async (tx) => {
       let response: SerializedResponse
+      thrown = undefined
       try {
         response = await serializeResponse(exchange, await handler({ tx }))
       } catch (error) {
-        throw new Rollback(undefined, error)
+        thrown = new Rollback(undefined, error)
+        throw thrown
       }
       if (response.status >= 400) throw new Rollback(response)
       return response
@@ -130,6 +133,8 @@ export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
     try {
       return await exchange.send(await routes.respond(exchange, options, produce))
     } catch (error) {
+      // The handler may have turned the error of `for update nowait` into its own.
+      if (thrown !== undefined && isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT')) throw thrown.cause
       if (!(error instanceof Rollback)) return exchange.send(toProblem(error))
       if (error.response === undefined) throw error.cause
       return exchange.send(error.response)

@@ -25,7 +25,6 @@ import type { ConnectionPool } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
-import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
 import {
   assertOutsideTransaction,
@@ -163,9 +162,7 @@ class ClientPool implements ConnectionPool {
     const delay = devHooks.beforeClientTransaction?.()
     if (delay !== undefined) await delay
     const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
-    // Holdfast's own deadline comes first.
-    const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
-    const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
+    const limits = { connectTimeoutMs: waitMsMax }
     const connection = new ClientConnection(this.#db, limits, target?.schema ?? DEFAULT_SCHEMA)
     let setup: Setup
     try {
@@ -250,10 +247,15 @@ async function restoreRole(connection: ClientConnection, setup: Setup): Promise<
   if (role !== setup.role) connection.beforeCommit = () => connection.query(SWAP_ROLE, [role])
 }
 
+/** The classes of SQLSTATE for a mistake in a statement, such as one with which a function of `db` sets a role. */
+const MISTAKE = /^(?:22|25001|42|P0)/
+
 /** Libraries do not put a password into the error of a connection. */
 function explainBegin(cause: unknown): HoldfastError {
   if (isHoldfastError(cause, 'HF_CONFIG_INVALID')) return cause
-  const reason = String(Object(findServerError(cause) ?? cause).message ?? cause)
+  const reported = findServerError(cause)
+  if (reported !== undefined && MISTAKE.test(reported.code)) return databaseError(reported)
+  const reason = String(Object(reported ?? cause).message ?? cause)
   return new HoldfastError('HF_DB_UNREACHABLE', {
     detail: `\`db\` could not begin a transaction: ${reason.trim() || String(Object(cause).code)}`,
     fix: 'Check that the client is connected, and that its pool has a free connection.',

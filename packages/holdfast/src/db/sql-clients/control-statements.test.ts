@@ -27,3 +27,7 @@ test('the same words in literals, expressions and functions end nothing', () => 
   ])
     assert.equal(hasEnding(text), false, text)
 })
+
+test('a value with many dashes, which Sequelize puts into the text, does not block the process', () => {
+  assert.equal(hasEnding(`select '${'-'.repeat(5_000_000)}'`), false)
+})

@@ -1,9 +1,9 @@
 /** Finds the statements that control a transaction in the application's SQL, also behind comments and in scripts. */
 import { sanitizeSql } from '../statement-span.ts'
 
-/** Matches wherever such a statement can begin, and spares other texts the costly `sanitizeSql`. */
+/** Matches wherever such a statement can begin, and spares other texts the costly `sanitizeSql`. It takes linear time. */
 const CANDIDATE =
-  /(?:^|;|\*\/|--.*\n)\s*(?:begin|start|savepoint|commit|end|rollback|abort|prepare)\b/i
+  /(?:^|[;\n\r]|\*\/)[^\S\n\r]*(?:begin|start|savepoint|commit|end|rollback|abort|prepare)\b/i
 
 /** The body of a function in standard SQL is not quoted, and its END ends no transaction. */
 const FUNCTION_BODY = /\bbegin atomic\b.*?; ?end\b/gi

@@ -7,7 +7,7 @@
 import { HoldfastError } from '../../base/errors/index.ts'
 import { currentTransaction, isDetached } from '../transaction-context.ts'
 import type { JsonStatement } from './json-rows.ts'
-import { intercept } from './members.ts'
+import { intercept, replaceMethod } from './members.ts'
 import type { StatementGate } from './statement-gate.ts'
 
 /** What a driver returns. `count` matters only for a statement that returns no rows. */
@@ -22,7 +22,6 @@ export type Send = (statement: JsonStatement, params: readonly unknown[]) => Pro
 /** Replaces the limits of a library that has its own, in milliseconds. */
 export interface ClientLimits {
   readonly connectTimeoutMs: number
-  readonly timeoutMs: number
 }
 
 /** The callback of a transaction. It receives the library's own object. */
@@ -32,8 +31,10 @@ export type Callback = (tx: unknown) => Promise<void>
 export interface GatedTransaction {
   /** The object for the application. */
   readonly tx: unknown
-  /** Present if an open nested transaction would change what the library does at the end of the outer one. */
+  /** True while a nested transaction is open, of which a commit would keep a part. */
   readonly hasOpenNested?: () => boolean
+  /** Closes the connection if it is still in this transaction. Missing if the library hides its connections. */
+  readonly closeIfOpen?: () => void
 }
 
 /** A library. A client is its root object, which has a pool and opens transactions. */
@@ -84,4 +85,24 @@ export function guardMethod<K extends string>(
   if (guarded.has(object)) return
   guarded.add(object)
   intercept(object, name, () => assertMayConnect(library))
+}
+
+/** Implements `hasOpenNested` for a library that opens each nested transaction with one method. */
+export function watchNested<K extends string>(
+  object: Record<K, (...args: never[]) => PromiseLike<unknown>>,
+  name: K,
+): () => boolean {
+  let open = 0
+  const close = (): void => void (open -= 1)
+  replaceMethod<K, (...args: never[]) => PromiseLike<unknown>>(
+    object,
+    name,
+    (transact, ...args) => {
+      const ended = transact(...args)
+      open += 1
+      void ended.then(close, close)
+      return ended
+    },
+  )
+  return () => open > 0
 }

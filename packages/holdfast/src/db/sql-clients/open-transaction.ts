@@ -29,7 +29,7 @@ import {
 import { runStatement } from './executor.ts'
 import { findLibrary, LIBRARY_NAMES } from './find-library.ts'
 import { openWithPrismaLimits, PrismaLimitsError } from './libraries/prisma.ts'
-import type { ClientLimits, Library } from './library.ts'
+import type { ClientLimits, GatedTransaction, Library } from './library.ts'
 import { StatementGate } from './statement-gate.ts'
 
 /** A transaction that `db` has opened. */
@@ -133,8 +133,10 @@ class Opening {
     const hasLeft = (): boolean =>
       this.#isFunction && (this.#phase !== 'working' || this.#hasLibraryEnded)
     this.#open = { gate, unchecked }
+    let gated: GatedTransaction | undefined
     try {
-      const { tx, hasOpenNested } = await library.gate(own, gate)
+      gated = await library.gate(own, gate)
+      const { tx, hasOpenNested } = gated
       await this.#work({ tx, executor, gate, hasLeft })
       if (hasOpenNested?.() === true) throw openNestedError()
       gate.seal()
@@ -147,7 +149,8 @@ class Opening {
       await new Promise<void>((resolve) =>
         afterMicrotasks(() => this.#hasLibraryEnded || resolve()),
       )
-      await abortTransaction(unchecked)
+      // With the `query_timeout` of pg, this statement and the ROLLBACK can both expire before they are sent.
+      if (!(await abortTransaction(unchecked))) gated?.closeIfOpen?.()
       this.#phase = 'failed'
       throw error
     }

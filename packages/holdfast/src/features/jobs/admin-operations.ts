@@ -198,7 +198,10 @@ function readAction(
   const assumed = parameters.oneOf('assume', ['succeeded', 'failed'])
   const result = parameters.optionalText('result')
   if ((result !== undefined) !== (assumed === 'succeeded'))
-    throw usage('--assume succeeded and --result need each other', 'Pass what the job returns as JSON, or `--result null` if it declares no result.')
+    throw usage(
+      '--assume succeeded and --result need each other',
+      'Pass what the job returns as JSON, or `--result null` if it declares no result.',
+    )
   if (assumed === undefined) return [verb, { allow: readAllowed(parameters) }]
   if ((operator.reason ?? '').trim() === '')
     throw usage('--assume needs --reason, which says how you established the outcome')

@@ -31,7 +31,14 @@ import {
   JOB_RISKS_SQL,
 } from './risks.ts'
 import { findAll } from './search.ts'
-import { type Bind, buildStatement, listSql, matchesSql, type Selection, STARTED_AT_SQL } from './selection.ts'
+import {
+  type Bind,
+  buildStatement,
+  listSql,
+  matchesSql,
+  type Selection,
+  STARTED_AT_SQL,
+} from './selection.ts'
 import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
 import { hasHashSql, UNIQUE_KEY_SQL } from './unique-keys.ts'

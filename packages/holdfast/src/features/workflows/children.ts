@@ -95,7 +95,10 @@ const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
  * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
  * such a job, and an operator settles it if its outcome is unknown (P11 in `planner.ts`).
  */
-const CANCEL_JOBS = changeSql(`${CANCEL_SQL}, cancel_reason = $2`, `= ${open} and not ${mayTakeEffectSql('$3')}`)
+const CANCEL_JOBS = changeSql(
+  `${CANCEL_SQL}, cancel_reason = $2`,
+  `= ${open} and not ${mayTakeEffectSql('$3')}`,
+)
 
 /**
  * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot (D4), so the next

@@ -758,7 +758,9 @@ class Planner {
     if (entries.some(isUnsettled)) return this.#parkForOperator()
     const [last] = entries
       .filter((each) => this.#attempts.needsUndo(each))
-      .toSorted((one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position)
+      .toSorted(
+        (one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position,
+      )
     if (last !== undefined) await this.#attempts.undo(last)
     else if (!this.#attempts.startOnCompensated(failure)) {
       this.#journal.end(failure)

@@ -35,7 +35,10 @@ export interface StepChildren {
 }
 
 /** A child job that has failed or was canceled. */
-export interface EndedJob extends Pick<RunTree, 'name' | 'id' | 'key' | 'revision' | 'cancelReason'> {
+export interface EndedJob extends Pick<
+  RunTree,
+  'name' | 'id' | 'key' | 'revision' | 'cancelReason'
+> {
   readonly isCanceled: boolean
   readonly hasStarted: boolean
   readonly risks: readonly FoundRisk[]

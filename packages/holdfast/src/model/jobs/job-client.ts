@@ -215,7 +215,11 @@ export interface JobWaiter extends JobReader {
  * @throws HF_JOB_INVALID (effect none) if the filter is empty or invalid, or has a field that is `undefined`.
  */
 export interface JobChange<Options = never> {
-  (jobs: JobNames<never>, id: string, options?: TenantOption | (TenantOption & Options)): Promise<ChangeReport>
+  (
+    jobs: JobNames<never>,
+    id: string,
+    options?: TenantOption | (TenantOption & Options),
+  ): Promise<ChangeReport>
   <Input = unknown>(
     jobs: JobNames<Input>,
     filter: JobFilter<NoInfer<Input>>,

@@ -170,7 +170,11 @@ export interface WorkflowReader {
  * @throws HF_WORKFLOW_INVALID (effect none) if the filter is empty or invalid, or has a field that is `undefined`.
  */
 export interface WorkflowChange<Options = never> {
-  (workflow: WorkflowReference, id: string, options?: TenantOption | (TenantOption & Options)): Promise<ChangeReport>
+  (
+    workflow: WorkflowReference,
+    id: string,
+    options?: TenantOption | (TenantOption & Options),
+  ): Promise<ChangeReport>
   <Input = unknown>(
     workflows: WorkflowNames<Input>,
     filter: WorkflowFilter<NoInfer<Input>>,

@@ -1,5 +1,5 @@
 /** Drizzle. It has no pool or connection of its own, so it is whatever its driver is: `pg`, postgres.js or PGlite. */
-import type { Callback, Library } from '../library.ts'
+import { type Callback, type Library, watchNested } from '../library.ts'
 import { expectMembers, member, method } from '../members.ts'
 import { checkOut, pg } from './pg.ts'
 import { pglite } from './pglite.ts'
@@ -46,9 +46,10 @@ export const drizzle: Library = {
     }
   },
   async gate(tx, gate) {
-    const { session } = expectMembers(NAME, tx, CLIENT)
+    const own = expectMembers(NAME, tx, CLIENT)
+    const { session } = own
     const gated = await driverLibraryOf(tx).gate(session.client, gate)
     session.client = Object(gated.tx)
-    return { ...gated, tx }
+    return { ...gated, tx, hasOpenNested: watchNested(own, 'transaction') }
   },
 }

@@ -1,6 +1,6 @@
 /** Knex. A transaction is an instance whose client always returns the same connection. */
 import { notOpenError } from '../commit-guard.ts'
-import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
+import { type Callback, guardMethod, kindIf, type Library, watchNested } from '../library.ts'
 import { expectMembers, hasMethods, member, method } from '../members.ts'
 import { gateConnection, pgSender } from './pg.ts'
 
@@ -12,6 +12,8 @@ const CLIENT = {
     /** That of a transaction always returns the same connection. */
     acquireConnection: method<() => Promise<unknown>>(),
     config: {},
+    /** That of a transaction opens a nested one. */
+    transaction: method<() => PromiseLike<unknown>>(),
   },
 }
 
@@ -39,7 +41,8 @@ export const knex: Library = {
   transact: async (client, work) => expectMembers(NAME, client, CLIENT).transaction(work),
   async gate(tx, gate) {
     const trx = expectMembers(NAME, tx, TRANSACTION)
-    gateConnection(NAME, await trx.client.acquireConnection(), gate, () => !trx.isCompleted())
-    return { tx }
+    const connection = await trx.client.acquireConnection()
+    const closeIfOpen = gateConnection(NAME, connection, gate, () => !trx.isCompleted())
+    return { tx, closeIfOpen, hasOpenNested: watchNested(trx.client, 'transaction') }
   },
 }

@@ -37,6 +37,7 @@ export interface PooledClient {
 
 const CLIENT = {
   query: method<Query>(),
+  end: method<() => Promise<void>>(),
   on: method<(event: 'error', listener: () => void) => void>(),
   off: method<(event: 'error', listener: () => void) => void>(),
   connection: { prependListener: method<(event: string, listener: Listener) => void>() },
@@ -89,7 +90,7 @@ export const pg: Library = {
     const client = expectMembers('pg', tx, POOLED_CLIENT)
     let isHeld = true
     ignoreErrorEvents(client)
-    gateConnection('pg', client, gate, () => isHeld)
+    const closeIfOpen = gateConnection('pg', client, gate, () => isHeld)
     // The pool assigns a new `release` at each checkout.
     replaceMethod<'release', PooledClient['release']>(client, 'release', (release, isBroken) => {
       const isOpen = !gate.hasEnded
@@ -104,7 +105,7 @@ export const pg: Library = {
     }
     const get = (_: object, key: PropertyKey): unknown =>
       key === 'query' ? query : Reflect.get(client, key)
-    return { tx: new Proxy(client, { get }) }
+    return { tx: new Proxy(client, { get }), closeIfOpen }
   },
 }
 
@@ -124,13 +125,14 @@ function ignoreErrorEvents<T extends Client>(client: T): T {
 /**
  * Passes every statement of a client to the gate, however a library issues it. After the end of the transaction, that
  * continues while `isHeld` is true. From then on, the library itself must refuse the transaction's statements.
+ * Returns the transaction's `closeIfOpen`.
  */
 export function gateConnection(
   library: string,
   connection: unknown,
   gate: StatementGate,
   isHeld: () => boolean,
-): void {
+): () => void {
   const client = expectMembers(library, connection, CLIENT)
   if (!checks.has(client))
     intercept(client, 'query', (query) => {
@@ -141,6 +143,9 @@ export function gateConnection(
   checks.set(client, (text) => {
     if (!gate.hasEnded || isHeld()) gate.pass(text)
   })
+  return () => {
+    if (isHeld() && watchOf(client).isOpen === true) void client.end()
+  }
 }
 
 /** Returns the sender for the current transaction of a client, under W1 of `transaction-watch.ts`. */
@@ -174,11 +179,6 @@ function queueOf(library: string, client: Client): readonly QueuedQuery[] {
   const queue = client._queryQueue ?? member(client, 'queryQueue')
   if (!Array.isArray(queue)) throw missingMemberError(library, '_queryQueue')
   return queue
-}
-
-/** Returns true if a client is known to be in a transaction. */
-export function isInTransaction(library: string, connection: unknown): boolean {
-  return watchOf(expectMembers(library, connection, CLIENT)).isOpen === true
 }
 
 function watchOf(client: Client): TransactionWatch {

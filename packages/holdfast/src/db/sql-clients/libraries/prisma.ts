@@ -4,7 +4,7 @@
  * Invariants:
  *   P1. A transaction that Holdfast has opened ends only after its requests have finished. A nested write is one request
  *       with many statements, and Prisma would send the rest of them after the ROLLBACK, where they autocommit.
- *   P2. For the same reason, Prisma's own timeout does not expire before Holdfast's.
+ *   P2. For the same reason, Prisma's own timeout never expires. It would not wait for a request that is still running.
  *   P3. Holdfast's statements in a nested transaction take turns with the rollbacks. Prisma does not refuse those of a
  *       nested transaction that has ended, which would then commit with the outer one.
  */
@@ -35,6 +35,9 @@ const NAME = 'Prisma'
 
 /** Prisma's code for a transaction that is closed or has expired. */
 const NOT_OPEN = 'P2028'
+
+/** About 12 days. Holdfast ends the transaction at its own deadline (P2). */
+const NO_TIMEOUT_MS = 2 ** 30
 
 /** One call of a model's method, or one raw query. */
 interface Request {
@@ -102,7 +105,7 @@ const opening = new AsyncLocalStorage<{ readonly limits: ClientLimits; isApplied
 /** Thrown by `gate` if a function has begun its transaction before the engine was observed, as its first call does. */
 export class PrismaLimitsError extends Error {}
 
-/** Calls a function that opens a transaction. If that is one of Prisma, its limits are raised to `limits` (P2). */
+/** Calls a function that opens a transaction. If that is one of Prisma, its limits are raised (P2). */
 export function openWithPrismaLimits<T>(limits: ClientLimits, open: () => T): T {
   return opening.run({ limits, isApplied: false }, open)
 }
@@ -195,11 +198,11 @@ async function begin(
   const current = opening.getStore()
   if (current === undefined) return send()
   current.isApplied = true
-  const { connectTimeoutMs, timeoutMs } = current.limits
+  const { connectTimeoutMs } = current.limits
   return send({
     ...options,
     maxWait: Math.ceil(Math.max(options.maxWait ?? 0, connectTimeoutMs)),
-    timeout: Math.ceil(Math.max(options.timeout ?? 0, timeoutMs)),
+    timeout: NO_TIMEOUT_MS,
   })
 }
 

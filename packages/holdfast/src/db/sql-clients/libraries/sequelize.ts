@@ -56,13 +56,18 @@ export const sequelize: Library = {
   transact: (client, work) => expectMembers(NAME, client, CLIENT).transaction(work),
   gate(value, gate) {
     const tx = expectMembers(NAME, value, TRANSACTION)
-    gateConnection(NAME, tx.connection, gate, () => !isFinished(tx))
-    shareFinish(tx)
+    const closeIfOpen = gateConnection(NAME, tx.connection, gate, () => !isFinished(tx))
+    const nested: Nested[] = []
+    shareFinish(tx, nested)
     // Sequelize would remove a failed transaction from CLS, so that the statements of tasks that are still running
     // would autocommit. It would also run `afterCommit` after a COMMIT that has failed.
     for (const name of ['rollback', 'forceCleanup'] as const)
       intercept(tx, name, () => Object.assign(tx, { _clearCls() {}, _afterCommitHooks: [] }))
-    return { tx }
+    return {
+      tx,
+      closeIfOpen,
+      hasOpenNested: () => nested.some((each) => each.finished === undefined),
+    }
   },
 }
 
@@ -72,8 +77,8 @@ function isFinished(tx: unknown): boolean {
   return finished !== undefined || (Boolean(parent) && isFinished(parent))
 }
 
-/** Makes the nested transactions end with their parent. Sequelize then refuses their statements. */
-function shareFinish(parent: Nested): void {
+/** Makes the nested transactions end with their parent, and adds them to `all`. Sequelize then refuses their statements. */
+function shareFinish(parent: Nested, all: Nested[]): void {
   intercept(parent.savepoints, 'push', (nested) => {
     let own: unknown
     Object.defineProperty(nested, 'finished', {
@@ -82,6 +87,7 @@ function shareFinish(parent: Nested): void {
         own = value
       },
     })
-    shareFinish(nested)
+    all.push(nested)
+    shareFinish(nested, all)
   })
 }

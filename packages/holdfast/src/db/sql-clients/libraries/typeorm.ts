@@ -2,7 +2,7 @@
 import { notOpenError } from '../commit-guard.ts'
 import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, optional } from '../members.ts'
-import { gateConnection, isInTransaction, pgSender } from './pg.ts'
+import { gateConnection, pgSender } from './pg.ts'
 
 const NAME = 'TypeORM'
 
@@ -14,13 +14,14 @@ const WITH_DRIVER = { driver: { obtainMasterConnection: method<() => unknown>() 
 /** A client of `pg`. `_queryable` is false once it has lost its connection. */
 interface Connection {
   readonly _queryable: boolean
-  end(): Promise<void>
 }
 
 const RUNNER = {
   ...WITH_DRIVER,
   connect: method<() => Promise<Connection>>(),
   release: method<() => unknown>(),
+  commitTransaction: method<() => unknown>(),
+  rollbackTransaction: method<() => unknown>(),
   /** Set once the runner has connected. */
   databaseConnection: optional<Connection>(),
   isReleased: false,
@@ -60,11 +61,15 @@ export const typeorm: Library = {
   async gate(tx, gate) {
     const runner = expectMembers(NAME, runnerOf(tx), RUNNER)
     const connection = await runner.connect()
-    gateConnection(NAME, connection, gate, () => !runner.isReleased)
+    // A subscriber may write after a COMMIT that has succeeded, while the runner still has its connection.
+    let isCommitting = false
+    intercept(runner, 'commitTransaction', () => (isCommitting = true))
+    intercept(runner, 'rollbackTransaction', () => (isCommitting = false))
+    const isHeld = (): boolean =>
+      !runner.isReleased && (runner.isTransactionActive || !isCommitting)
+    const closeIfOpen = gateConnection(NAME, connection, gate, isHeld)
     // TypeORM ends only the innermost transaction, and would return the others to the pool with the connection.
-    intercept(runner, 'release', () => {
-      if (!runner.isReleased && isInTransaction(NAME, connection)) void connection.end()
-    })
-    return { tx, hasOpenNested: () => runner.transactionDepth > 1 }
+    intercept(runner, 'release', closeIfOpen)
+    return { tx, closeIfOpen, hasOpenNested: () => runner.transactionDepth > 1 }
   },
 }
