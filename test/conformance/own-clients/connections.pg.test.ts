@@ -9,6 +9,9 @@ import { freshPostgresUrl } from '../../support/databases.ts'
 import { clientNamed } from '../../support/own-clients/clients.ts'
 import { ORDERS } from '../../support/own-clients/own-client.ts'
 
+/** Drizzle has `execute`, and pg and TypeORM have `query`. */
+type Runner = Record<'execute' | 'query', (text: string) => Promise<unknown>>
+
 async function open() {
   const url = await freshPostgresUrl()
   const pool = new Pool({ connectionString: url })
@@ -20,12 +23,12 @@ async function open() {
     orders: async () =>
       (await pool.query('select id from orders order by id')).rows.map(({ id }) => id),
     /** Returns the status of a request whose handler runs `work`. */
-    async post(db: object, work: (tx: any) => Promise<unknown>): Promise<number> {
+    async post(db: object, work: (tx: Runner) => Promise<unknown>): Promise<number> {
       const app = new Hono()
         .onError((error, c) => c.text('', error instanceof RangeError ? 409 : 500))
         .post('/', (c) =>
           holdfast.respondOnce(c, { db, caller: 'ann' }, ({ tx }) =>
-            work(tx).then(() => ({ status: 201 })),
+            work(Object(tx)).then(() => ({ status: 201 })),
           ),
         )
       return (await app.request('/', { method: 'POST' })).status
@@ -55,7 +58,7 @@ test("TypeORM's `afterTransactionCommit` can write with the event's manager", as
   await using app = await open()
   const client = await clientNamed('TypeORM').open(app.url)
   Object(client.db).subscribers.push({
-    afterTransactionCommit: ({ manager }: any) =>
+    afterTransactionCommit: ({ manager }: { manager: Runner }) =>
       manager.query(`insert into orders values ('after')`),
   })
 

@@ -109,8 +109,8 @@ test('a job with one attempt', async (t) => {
   })
 
   await t.test('refuses a risk that does not exist', () =>
-    // @ts-expect-error This was a risk of version 0.3.
     assert.rejects(
+      // @ts-expect-error This was a risk of version 0.3.
       jobs.retry(pay, { status: 'failed' }, { allow: ['cleanup'] }),
       /must name one of/,
     ),

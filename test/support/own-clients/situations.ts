@@ -14,7 +14,7 @@ import { job } from 'holdfast'
 import { startWorker, type TransactionFunction } from 'holdfast/node'
 import { Hono } from 'hono'
 import pg from 'pg'
-import { nest, type OpenClient, ORDERS, type OwnClient, type Way } from './own-client.ts'
+import { nest, type OpenClient, ORDERS, type OwnClient } from './own-client.ts'
 
 /** What a situation's callback can do. */
 interface Actions {
@@ -37,8 +37,13 @@ interface Actions {
 interface Situation {
   /** `either` depends on the order of the statements. */
   readonly outcome: 'committed' | 'failed' | 'either'
+  /** True if the outcome is that only with a library that has nested transactions of its own. */
+  readonly needsNesting?: true
   readonly work: (actions: Actions) => Promise<unknown>
 }
+
+/** It opens a nested transaction, so nothing commits if it is still running at the callback's return. */
+const NESTING_WAY = '`batchInsert`'
 
 const ignore = (): void => undefined
 
@@ -126,6 +131,7 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   },
   'a nested transaction that is still open at the return': {
     outcome: 'failed',
+    needsNesting: true,
     async work(a) {
       const written = Promise.withResolvers<unknown>()
       const nested = a.nest((inner) =>
@@ -227,8 +233,10 @@ export async function testSituations(
     },
   }
 
-  async function check(own: OpenClient, way: Way, name: string, entry: Entry, isFunction: boolean) {
-    const { outcome, work } = SITUATIONS[name] ?? assert.fail()
+  async function check(own: OpenClient, wayName: string, name: string, entry: Entry, isFunction: boolean) {
+    const { outcome, needsNesting, work } = SITUATIONS[name] ?? assert.fail()
+    const way = own.ways[wayName] ?? assert.fail()
+    const isEither = outcome === 'either' || (needsNesting && own.nest === undefined) || (name.startsWith('unawaited') && wayName === NESTING_WAY)
     const prefix = randomUUID()
     const reported = Promise.withResolvers<void>()
     const required = new Set<string>()
@@ -266,7 +274,7 @@ export async function testSituations(
     ])
 
     const { rows } = await pool.query<{ id: string; count: number }>(COUNT, [prefix])
-    if (outcome !== 'either') assert.equal(hasCommitted, outcome === 'committed')
+    if (!isEither) assert.equal(hasCommitted, outcome === 'committed')
     const wrong = rows.filter(
       ({ id, count }) => !hasCommitted || count > 1 || id.includes('undone'),
     )
@@ -294,15 +302,15 @@ export async function testSituations(
         const own = await client.open(url, { poolSize: 1 })
         after(() => own.close())
 
-        const ways = Object.entries(own.ways)
+        const ways = Object.keys(own.ways)
         for (const [index, name] of Object.keys(SITUATIONS).entries())
-          for (const [wayName, way] of select(ways, index))
+          for (const wayName of select(ways, index))
             for (const { entryName, entry, isFunction } of select(
               combinations,
               clientIndex + index,
             ))
               test(`${name}, with ${wayName} in ${entryName}${isFunction ? ' and a function' : ''}`, () =>
-                check(own, way, name, entry, isFunction))
+                check(own, wayName, name, entry, isFunction))
       })
   })
 }

@@ -74,7 +74,8 @@ export const VALUE_RULES: Rules = {
 
   *'a payout that may have happened never reaches a catch'(ledger, { isPunctual }) {
     for (const { path, value, number } of ledger.notes('received')) {
-      if (value.startsWith('ok')) continue
+      // If that commit has succeeded, the fence discards this execution. The last loop checks that.
+      if (value.startsWith('ok') || value.endsWith('HF_DB_COMMIT_UNKNOWN')) continue
       // A `fanOut` fails for one child while the others still run, so one can pay before a late worker has passed on
       // the error. The function is then rewound before its `catch` runs a step, which the last loop checks.
       if (!isPunctual && ledger.statements.get(path)?.kind === 'fanOut') continue

@@ -69,12 +69,15 @@ export async function allowCommit(executor: Executor): Promise<void> {
 
 /**
  * Makes the server refuse every later statement of the transaction. It waits for those that the library has already
- * queued. Returns false if the transaction had ended, or the connection is lost.
+ * queued. The result is `unanswered` if the connection is lost or the driver has given up on the statement.
  */
-export function abortTransaction(executor: Executor): Promise<boolean> {
+export function abortTransaction(executor: Executor): Promise<'aborted' | 'ended' | 'unanswered'> {
   return executor.query(ABORT, []).then(
-    () => false,
-    (error: unknown) => !isHoldfastError(error) && findServerError(error) !== undefined,
+    () => 'ended',
+    (error: unknown) => {
+      if (isHoldfastError(error)) return 'ended'
+      return findServerError(error) === undefined ? 'unanswered' : 'aborted'
+    },
   )
 }
 

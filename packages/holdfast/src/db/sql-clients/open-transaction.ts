@@ -150,7 +150,7 @@ class Opening {
         afterMicrotasks(() => this.#hasLibraryEnded || resolve()),
       )
       // With the `query_timeout` of pg, this statement and the ROLLBACK can both expire before they are sent.
-      if (!(await abortTransaction(unchecked))) gated?.closeIfOpen?.()
+      if ((await abortTransaction(unchecked)) === 'unanswered') gated?.closeIfOpen?.()
       this.#phase = 'failed'
       throw error
     }
@@ -160,7 +160,7 @@ class Opening {
   async #assertEnded(): Promise<void> {
     const open = this.#open
     // The sender refuses the statement without a round trip if the transaction has ended.
-    if (open !== undefined && !open.gate.hasEnded && (await abortTransaction(open.unchecked)))
+    if (open !== undefined && !open.gate.hasEnded && (await abortTransaction(open.unchecked)) === 'aborted')
       throw joinedError()
     if (this.#phase === 'done') return
     // Knex reports success as soon as the callback has rolled back.

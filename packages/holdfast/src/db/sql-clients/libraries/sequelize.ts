@@ -20,6 +20,8 @@ const TRANSACTION = {
   parent: optional<unknown>(),
   /** Each nested transaction adds itself to this array. */
   savepoints: { push: method<(nested: Nested) => void>() },
+  /** Begins the transaction. It receives false unless that has a callback. */
+  prepareEnvironment: method<Nested['prepareEnvironment']>(),
   rollback: method<() => unknown>(),
   /** Runs after a COMMIT or a ROLLBACK that has failed. */
   forceCleanup: method<() => unknown>(),
@@ -30,6 +32,7 @@ const TRANSACTION = {
 
 interface Nested {
   readonly finished: string | undefined
+  readonly prepareEnvironment: (hasCallback?: boolean) => unknown
   readonly savepoints: { push: (nested: Nested) => void }
 }
 
@@ -77,7 +80,7 @@ function isFinished(tx: unknown): boolean {
   return finished !== undefined || (Boolean(parent) && isFinished(parent))
 }
 
-/** Makes the nested transactions end with their parent, and adds them to `all`. Sequelize then refuses their statements. */
+/** Makes the nested transactions end with their parent, and adds those with callbacks to `all`. Sequelize then refuses their statements. */
 function shareFinish(parent: Nested, all: Nested[]): void {
   intercept(parent.savepoints, 'push', (nested) => {
     let own: unknown
@@ -87,7 +90,8 @@ function shareFinish(parent: Nested, all: Nested[]): void {
         own = value
       },
     })
-    all.push(nested)
+    // One without a callback need never be ended, and `findOrCreate` does not end its own.
+    intercept(nested, 'prepareEnvironment', (hasCallback) => hasCallback === false || all.push(nested))
     shareFinish(nested, all)
   })
 }
