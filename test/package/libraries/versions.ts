@@ -18,6 +18,11 @@ export const LIBRARIES = {
   kysely: ['0.27.0', '0.28.21', '0.29.10'],
   'drizzle-orm': ['0.38.0', '0.44.7', '0.45.4'],
   prisma: ['5.22.0', '6.19.3', '7.10.1'],
+  typeorm: ['0.3.17', '0.3.31', '1.1.4'],
+  knex: ['2.5.1', '3.1.0', '3.3.0'],
+  sequelize: ['6.32.0', '6.37.8', '6.37.8'],
+  '@nestjs-cls/transactional': ['3.3.0', '3.3.0', '3.3.0'],
+  'typeorm-transactional': ['0.5.0', '0.5.0', '0.5.0'],
   '@electric-sql/pglite': ['0.5.17', '0.5.17', '0.6.4'],
   express: ['4.18.0', '4.22.3', '5.3.0'],
   fastify: ['4.28.1', '5.0.0', '5.12.10'],
@@ -29,6 +34,7 @@ export const LIBRARIES = {
 
 /** The packages that those libraries need beside them. */
 export const COMPANIONS = {
+  '@nestjs-cls/transactional-adapter-prisma': ['1.4.1', '1.4.1', '1.4.1'],
   '@nestjs/common': ['10.0.0', '11.2.16', '12.7.2'],
   '@nestjs/platform-express': ['10.0.0', '11.2.16', '12.6.3'],
   '@nestjs/platform-fastify': ['10.0.0', '11.2.8', '12.6.3'],
@@ -37,6 +43,7 @@ export const COMPANIONS = {
   '@types/express': ['4.17.25', '4.17.25', '5.0.6'],
   '@types/node': ['24.19.2', '24.19.2', '24.19.2'],
   '@types/pg': ['8.11.10', '8.23.1', '8.23.1'],
+  'nestjs-cls': ['6.3.1', '6.3.1', '6.3.1'],
   'reflect-metadata': ['0.1.14', '0.2.2', '0.2.2'],
   rxjs: ['7.8.2', '7.8.2', '7.8.2'],
 } as const satisfies Versions
