@@ -22,6 +22,9 @@ import { type ClientTransaction, openTransaction } from './open-transaction.ts'
 /** The SQLSTATE of every statement in an aborted transaction. */
 export const ABORTED_SQLSTATE = '25P02'
 
+/** Matches the errors of postgres.js 4 and Kysely for a COMMIT that became a ROLLBACK. Kysely has changed its message. */
+const NOTICED_ROLLBACK = /rolled back|^AbortedTransactionError/i
+
 /** What the client's callback receives, and a function that runs in its async context. */
 interface Opened extends ClientTransaction {
   readonly inCallback: <T>(work: () => T) => T
@@ -109,7 +112,7 @@ export class ClientConnection implements Connection {
     }
     if (status !== 'aborted') throw connectionLostError(failure?.error)
     // Kysely and postgres.js 4 notice that the server has answered COMMIT with ROLLBACK, and the others do not.
-    if (failure === undefined || /rolled back/i.test(String(failure.error)))
+    if (failure === undefined || NOTICED_ROLLBACK.test(String(failure.error)))
       throw abortedError(
         'a statement that was not awaited has failed, so the server has rolled back',
       )
