@@ -1,5 +1,6 @@
 /**
- * Compiles and runs `libraries/programs` with each set of versions in `libraries/versions.ts`, on PostgreSQL.
+ * Compiles and runs `libraries/programs` with each set of versions in `libraries/versions.ts`, on PostgreSQL. Each
+ * set also runs the table of situations in `test/support/own-clients`.
  */
 import assert from 'node:assert/strict'
 import { cpSync, readdirSync, writeFileSync } from 'node:fs'
@@ -10,6 +11,16 @@ import { COMPANIONS, LIBRARIES, PROJECTS, REFUSED } from './libraries/versions.t
 import { emptyProject, type Project, ROOT } from './project.ts'
 
 const SOURCES = join(ROOT, 'test/package/libraries')
+
+const SITUATIONS = 'test/package/libraries/situations.ts'
+
+/** That program and the files that it imports. */
+const SITUATION_FILES = [
+  SITUATIONS,
+  'test/support/own-clients/clients.ts',
+  'test/support/own-clients/own-client.ts',
+  'test/support/own-clients/situations.ts',
+]
 
 type ProjectName = (typeof PROJECTS)[number]
 
@@ -31,6 +42,7 @@ export async function checkLibraries(): Promise<void> {
         const file = program.replace(/ts$/, 'js')
         await project.run(`SERVER_URL='${server.url}' node dist/${file}`).catch(record)
       }
+      await runSituations(project, server.url).catch(record)
     }
     const refused = await install('module', { ...REFUSED, zod: LIBRARIES.zod[2] })
     await refused
@@ -55,6 +67,20 @@ async function install(type: 'module' | 'commonjs', dependencies: object): Promi
   cpSync(join(SOURCES, 'programs'), project.folder, { recursive: true })
   await project.run(`npm install --ignore-scripts --no-audit '${ROOT}/holdfast-${VERSION}.tgz'`)
   return project
+}
+
+/** The files keep their paths, so that their imports of each other work. They are ES modules in every project. */
+async function runSituations(project: Project, serverUrl: string): Promise<void> {
+  const folder = join(project.folder, 'repository')
+  for (const file of SITUATION_FILES) cpSync(join(ROOT, file), join(folder, file))
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ type: 'module' }))
+  writeFileSync(
+    join(folder, 'test/support/own-clients/prisma-client.ts'),
+    `import client from '@prisma/client'\nexport const { Prisma, PrismaClient } = client`,
+  )
+  // Prisma 5 leaves the timer of each transaction running.
+  const flags = '--test-force-exit --test-reporter=dot'
+  await project.run(`SERVER_URL='${serverUrl}' node ${flags} repository/${SITUATIONS}`)
 }
 
 /** Prisma's native engines are not in the npm registry, so each version uses its WebAssembly engine. */

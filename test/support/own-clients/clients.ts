@@ -267,6 +267,7 @@ const prisma: OwnClient = {
       ...((major > 7 || (major === 7 && minor >= 5)) && {
         nest: (tx, work) => tx.$transaction(work, { timeout: 120_000 }),
       }),
+      leaksAfterFailedCommit: major === 6,
       close: () => base.$disconnect().then(() => pool?.end()),
     }
   },

@@ -26,6 +26,8 @@ export interface OpenClient {
   nest?(tx: Untyped, work: (nested: unknown) => Promise<void>): PromiseLike<unknown>
   /** Calls the library's method that commits. Missing if it has none. */
   commit?(tx: Untyped): PromiseLike<unknown>
+  /** True if the library never returns a connection to its pool after a COMMIT that has failed, even without Holdfast. */
+  readonly leaksAfterFailedCommit?: boolean
   close(): Promise<unknown>
 }
 

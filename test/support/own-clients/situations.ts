@@ -37,6 +37,7 @@ interface Actions {
 interface Situation {
   /** `either` depends on the order of the statements. */
   readonly outcome: 'committed' | 'failed' | 'either'
+  readonly failsCommit?: true
   readonly work: (actions: Actions) => Promise<unknown>
 }
 
@@ -90,6 +91,7 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   },
   'unawaited work, and a conflict at the first commit': {
     outcome: 'committed',
+    failsCommit: true,
     async work(a) {
       await a.write('awaited')
       if (a.call > 1) return
@@ -282,7 +284,11 @@ export async function testSituations(
         after(() => own.close())
 
         const ways = Object.entries(own.ways)
-        for (const [index, name] of Object.keys(SITUATIONS).entries())
+        // The pool has one connection, so nothing could follow a leak.
+        const situations = Object.entries(SITUATIONS).filter(
+          ([, { failsCommit }]) => failsCommit !== true || own.leaksAfterFailedCommit !== true,
+        )
+        for (const [index, [name]] of situations.entries())
           for (const [wayName, way] of select(ways, index))
             for (const { entryName, entry, isFunction } of select(
               combinations,
