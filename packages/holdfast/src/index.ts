@@ -118,7 +118,6 @@ export {
   type JobStatus,
   type JobWriter,
   type ChangeReport,
-  type Risk,
   type JobClient,
   type JobFilter,
   type ScheduleSnapshot,

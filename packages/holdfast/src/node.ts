@@ -46,6 +46,7 @@ export type {
   CredentialsSource,
   ExternalCredentials,
   IssuedCredentials,
+  Risk,
   TransactionFunction,
 } from './model/index.ts'
 export type { ServiceSnapshot } from './host/metrics/index.ts'

@@ -12,8 +12,8 @@ import {
   subscribe,
   withPrepare,
   workflow,
-  type Risk,
 } from 'holdfast'
+import type { Risk } from 'holdfast/node'
 import { z } from 'zod'
 import {
   type Database,

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, type Risk } from 'holdfast'
+import { job } from 'holdfast'
+import type { Risk } from 'holdfast/node'
 import { z } from 'zod'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { job, type Risk, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
+import { job, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
+import type { Risk } from 'holdfast/node'
 import { z } from 'zod'
 import {
   abandonRun,

@@ -39,6 +39,7 @@ interface Situation {
   readonly outcome: 'committed' | 'failed' | 'either'
   /** True if the outcome is that only with a library that has nested transactions of its own. */
   readonly needsNesting?: true
+  readonly failsCommit?: true
   readonly work: (actions: Actions) => Promise<unknown>
 }
 
@@ -95,6 +96,7 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
   },
   'unawaited work, and a conflict at the first commit': {
     outcome: 'committed',
+    failsCommit: true,
     async work(a) {
       await a.write('awaited')
       if (a.call > 1) return
@@ -303,7 +305,11 @@ export async function testSituations(
         after(() => own.close())
 
         const ways = Object.keys(own.ways)
-        for (const [index, name] of Object.keys(SITUATIONS).entries())
+        // The pool has one connection, so nothing could follow a leak.
+        const situations = Object.entries(SITUATIONS).filter(
+          ([, { failsCommit }]) => failsCommit !== true || own.leaksAfterFailedCommit !== true,
+        )
+        for (const [index, [name]] of situations.entries())
           for (const wayName of select(ways, index))
             for (const { entryName, entry, isFunction } of select(
               combinations,

@@ -5,7 +5,7 @@
  * them is left out, and apply it when all are named.
  */
 import assert from 'node:assert/strict'
-import type { Risk } from 'holdfast'
+import type { Risk } from 'holdfast/node'
 import { isHoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
 import {
   FEATURES,
