@@ -3,16 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after } from 'node:test'
-import {
-  contract,
-  event,
-  job,
-  service,
-  sql,
-  subscribe,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { contract, event, job, service, sql, subscribe, withPrepare, workflow } from 'holdfast'
 import type { Risk } from 'holdfast/node'
 import { z } from 'zod'
 import {

@@ -235,10 +235,19 @@ export async function testSituations(
     },
   }
 
-  async function check(own: OpenClient, wayName: string, name: string, entry: Entry, isFunction: boolean) {
+  async function check(
+    own: OpenClient,
+    wayName: string,
+    name: string,
+    entry: Entry,
+    isFunction: boolean,
+  ) {
     const { outcome, needsNesting, work } = SITUATIONS[name] ?? assert.fail()
     const way = own.ways[wayName] ?? assert.fail()
-    const isEither = outcome === 'either' || (needsNesting && own.nest === undefined) || (name.startsWith('unawaited') && wayName === NESTING_WAY)
+    const isEither =
+      outcome === 'either' ||
+      (needsNesting && own.nest === undefined) ||
+      (name.startsWith('unawaited') && wayName === NESTING_WAY)
     const prefix = randomUUID()
     const reported = Promise.withResolvers<void>()
     const required = new Set<string>()

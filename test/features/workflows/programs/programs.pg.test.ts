@@ -52,7 +52,10 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       'payout repeated',
       'child caught',
       'run: correct',
-      ...combine(['job:'], ['assume failed', 'assume succeeded', 'allowing duplicate', 'allowing canceled']),
+      ...combine(
+        ['job:'],
+        ['assume failed', 'assume succeeded', 'allowing duplicate', 'allowing canceled'],
+      ),
       ...combine(['run by', 'job by'], [...WAYS]),
     ],
   ],

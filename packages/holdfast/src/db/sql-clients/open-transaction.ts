@@ -160,7 +160,11 @@ class Opening {
   async #assertEnded(): Promise<void> {
     const open = this.#open
     // The sender refuses the statement without a round trip if the transaction has ended.
-    if (open !== undefined && !open.gate.hasEnded && (await abortTransaction(open.unchecked)) === 'aborted')
+    if (
+      open !== undefined &&
+      !open.gate.hasEnded &&
+      (await abortTransaction(open.unchecked)) === 'aborted'
+    )
       throw joinedError()
     if (this.#phase === 'done') return
     // Knex reports success as soon as the callback has rolled back.

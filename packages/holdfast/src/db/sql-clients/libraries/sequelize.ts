@@ -91,7 +91,11 @@ function shareFinish(parent: Nested, all: Nested[]): void {
       },
     })
     // One without a callback need never be ended, and `findOrCreate` does not end its own.
-    intercept(nested, 'prepareEnvironment', (hasCallback) => hasCallback === false || all.push(nested))
+    intercept(
+      nested,
+      'prepareEnvironment',
+      (hasCallback) => hasCallback === false || all.push(nested),
+    )
     shareFinish(nested, all)
   })
 }
