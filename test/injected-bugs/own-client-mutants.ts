@@ -22,7 +22,7 @@ export const ownClientMutants: readonly Mutant[] = [
   {
     number: 'M103',
     description: 'a function of `db` may join an enclosing transaction',
-    patches: [patch('open-transaction.ts', 'open !== undefined && !open.gate.hasEnded', 'false')],
+    patches: [patch('open-transaction.ts', '!open.gate.hasEnded', 'false')],
     killedBy: {
       file: 'test/conformance/own-clients/function.pg.test.ts',
       test: 'O5: nothing commits if the function joins an enclosing transaction',

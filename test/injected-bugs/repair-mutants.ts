@@ -18,7 +18,7 @@ export const repairMutants: readonly Mutant[] = [
     patches: [patch('jobs/attempt.ts', "['fail', onFailed !== undefined]", "['fail', false]")],
     killedBy: {
       file: 'test/features/jobs/cases/retried-job-is-refunded-twice-and-paid.pg.test.ts',
-      test: 'a job whose `onFailed` has committed runs again only if that risk is named',
+      test: 'a job whose onFailed has committed runs again only if that risk is named',
     },
   },
   {

@@ -51,7 +51,7 @@ test('a change applies only to the state that the operator has seen', async (t) 
     name: 'parent',
     input,
     id: (id) => id,
-    run: async (w) => void (await w.child('pay', child, 'a')),
+    run: (w) => w.child('pay', child, 'a').then(() => undefined),
   })
   runs.push({ name: 'parent', declared: parent })
   const worker = await rig.start({

@@ -7,7 +7,7 @@ import { job } from 'holdfast'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { startRepairs } from '../../workflows/repair-rig.ts'
 
-test('a job whose `onFailed` has committed runs again only if that risk is named', async () => {
+test('a job whose onFailed has committed runs again only if that risk is named', async () => {
   const ledger: string[] = []
   let isBankDown = true
   function pay(): void {

@@ -6,15 +6,15 @@ import type { WorkflowSummary } from '../../../../packages/holdfast/src/features
 import { type Deployment, openRun } from './clients.ts'
 import type { Ledger } from './ledger.ts'
 import { parentOf } from './program.ts'
-import { type ListedJob, REASON, Repairs, type Wish } from './repairs.ts'
+import { type ListedJob, REASON, Repairs, type RepairRequest } from './repairs.ts'
 
 /** After this many repairs that have led to the same problem, the operator abandons the run. */
 const VISITS_MAX = 3
 
 const nameOf = (path: string): string => path.slice(parentOf(path).length + 1)
 
-/** Returns the wish to record that the bank has the posting of an effect, if it does. */
-function assumeSucceeded(ledger: Ledger, path: string, options: object): Wish | undefined {
+/** Returns the request to record that the bank has the posting of an effect, if it does. */
+function assumeSucceeded(ledger: Ledger, path: string, options: object): RepairRequest | undefined {
   const [posting] = ledger.standing(path)
   if (posting === undefined) return undefined
   const result = JSON.stringify({ receipt: posting.number })
@@ -77,9 +77,13 @@ export class Operator {
     const { path } = job
     const ledger = this.#ledgerOf(path)
     const succeeded = assumeSucceeded(ledger, path, {})
-    const retry: Wish = { how: 'retry', path, avoids: succeeded ? ['duplicate'] : ['canceled'] }
+    const retry: RepairRequest = {
+      how: 'retry',
+      path,
+      avoids: succeeded ? ['duplicate'] : ['canceled'],
+    }
     if (ledger.program.whenStuck === 'retry' && (await this.#repairs.ofJob(job, retry))) return
-    const failed: Wish = { how: 'assume failed', path, options: { assume: 'failed' } }
+    const failed: RepairRequest = { how: 'assume failed', path, options: { assume: 'failed' } }
     await this.#repairs.ofJob(job, succeeded ?? failed)
   }
 
@@ -90,7 +94,7 @@ export class Operator {
     if (/cannot continue the run|cannot be read/.test(reason)) return undefined
     const visits = ledger.notes('stuck', path).filter(({ value }) => value === reason).length
     const { whenStuck } = ledger.program
-    const repair = (wish: Wish) => this.#repairs.ofRun(run, wish)
+    const repair = (wanted: RepairRequest) => this.#repairs.ofRun(run, wanted)
     ledger.add({ kind: 'stuck', path, value: reason })
     if (whenStuck === 'abandon' || visits >= VISITS_MAX) {
       await this.#repairs.run('workflows.abandon', { name: run.name, id: run.id, reason: REASON })
@@ -99,7 +103,7 @@ export class Operator {
     }
     if (/declined|rejected/.test(reason)) ledger.add({ kind: 'cleared', path, value: '' })
     // A repair that names no such risk has to be safe without a look at the bank.
-    const blind: Wish = { how: 'retry', path, avoids: ['duplicate', 'handled'] }
+    const blind: RepairRequest = { how: 'retry', path, avoids: ['duplicate', 'handled'] }
     if (visits === 0 && whenStuck === 'retry' && (await repair(blind))) return undefined
     const cycle = `${path}/${ledger.cycleOf(path)}`
     const { entries } = await this.#repairs.run('workflows.show', { name: run.name, id: run.id })
@@ -107,17 +111,21 @@ export class Operator {
     for (const { name, step, undo } of entries) {
       const isFailing = step.state === 'halted' || step.state === 'retrying'
       const isEffect = ledger.statements.get(`${cycle}/${name}`)?.kind === 'effect'
-      const wish =
+      const wanted =
         isFailing &&
         isEffect &&
         !undo &&
         assumeSucceeded(ledger, `${cycle}/${name}`, { step: name })
-      if (wish && (await repair(wish))) return undefined
+      if (wanted && (await repair(wanted))) return undefined
     }
     const step = /^Step '(\w+)' needs an operator/.exec(reason)?.[1]
     const own = `${cycle}/${step}`
     if (ledger.statements.get(own)?.kind !== 'effect') return repair({ how: 'retry', path })
-    const failed: Wish = { how: 'assume failed', path: own, options: { step, assume: 'failed' } }
+    const failed: RepairRequest = {
+      how: 'assume failed',
+      path: own,
+      options: { step, assume: 'failed' },
+    }
     if (whenStuck === 'assume' && ledger.notes('repaired', own).length === 0) return repair(failed)
     return (await repair({ how: 'repeat', path: own, options: { repeat: step } })) || repair(failed)
   }

@@ -29,7 +29,7 @@ export const REASON = 'asked the bank'
 export type ListedJob = OperationResults['jobs.list'][number] & { readonly path: string }
 
 /** What an operator wants. `path` is what the ledger says that it is about. */
-export interface Wish {
+export interface RepairRequest {
   readonly how: 'retry' | 'repeat' | 'assume succeeded' | 'assume failed' | 'correct'
   readonly path: string
   readonly options?: object
@@ -74,19 +74,19 @@ export class Repairs {
   }
 
   /** Returns false if the repair is refused. */
-  async ofRun(run: WorkflowSummary, wish: Wish): Promise<boolean> {
-    const ledger = this.#ledgerOf(wish.path)
-    const request = { name: run.name, id: run.id, reason: REASON, ...wish.options }
+  async ofRun(run: WorkflowSummary, wanted: RepairRequest): Promise<boolean> {
+    const ledger = this.#ledgerOf(wanted.path)
+    const request = { name: run.name, id: run.id, reason: REASON, ...wanted.options }
     const preview = await this.run('workflows.retry', {
       ...request,
       dryRun: true,
       listRisks: true,
     }).catch(toRefusal)
-    const ask = this.#askForRun(run, wish, Object(preview).revision)
-    if (typeof preview === 'string') return this.#refuse(wish, preview, () => ask([]))
+    const ask = this.#askForRun(run, wanted, Object(preview).revision)
+    if (typeof preview === 'string') return this.#refuse(wanted, preview, () => ask([]))
     const isRevival = run.endedAtMs !== null || preview.children.length > 0
     const risks = [...new Set(preview.risks?.map(({ risk }) => risk))]
-    return this.#apply(wish, risks, ask, isRevival, () => {
+    return this.#apply(wanted, risks, ask, isRevival, () => {
       for (const each of [{ id: run.id, ...preview }, ...preview.children])
         for (const { name, change } of each.steps) {
           const own = each.id.slice(1)
@@ -97,14 +97,19 @@ export class Repairs {
   }
 
   /** Returns false if the repair is refused. */
-  async ofJob(job: ListedJob, wish: Wish): Promise<boolean> {
-    const ask = this.#askForJob(job, wish)
-    if (!job.canRetry && wish.how === 'retry') return this.#refuse(wish, job.status, () => ask([]))
-    const risks = wish.how === 'retry' ? job.risks.map(({ risk }) => risk) : []
-    return this.#apply(wish, risks, ask, false, () => undefined)
+  async ofJob(job: ListedJob, wanted: RepairRequest): Promise<boolean> {
+    const ask = this.#askForJob(job, wanted)
+    if (!job.canRetry && wanted.how === 'retry')
+      return this.#refuse(wanted, job.status, () => ask([]))
+    const risks = wanted.how === 'retry' ? job.risks.map(({ risk }) => risk) : []
+    return this.#apply(wanted, risks, ask, false, () => undefined)
   }
 
-  async #refuse({ how, path }: Wish, reason: string, ask: () => Promise<boolean>): Promise<false> {
+  async #refuse(
+    { how, path }: RepairRequest,
+    reason: string,
+    ask: () => Promise<boolean>,
+  ): Promise<false> {
     const ledger = this.#ledgerOf(path)
     ledger.add({ kind: 'refused', path, value: `${how}: ${reason}` })
     // A run that a worker holds may have been released since.
@@ -114,17 +119,17 @@ export class Repairs {
   }
 
   async #apply(
-    wish: Wish,
+    wanted: RepairRequest,
     risks: readonly Risk[],
     ask: Ask,
     isRevival: boolean,
     notePreview: () => void,
   ): Promise<boolean> {
-    const { how, path, avoids = [] } = wish
+    const { how, path, avoids = [] } = wanted
     const ledger = this.#ledgerOf(path)
     for (const risk of risks) {
       const others = risks.filter((each) => each !== risk)
-      await this.#refuse(wish, `risk ${risk}`, () => ask(others))
+      await this.#refuse(wanted, `risk ${risk}`, () => ask(others))
     }
     if (risks.some((each) => avoids.includes(each))) return false
     const parts = [
@@ -142,17 +147,17 @@ export class Repairs {
   }
 
   /** Only the command line and the console's dialog have options. */
-  #wayOf({ how, path }: Wish): Ledger['program']['way'] {
+  #wayOf({ how, path }: RepairRequest): Ledger['program']['way'] {
     const { way } = this.#ledgerOf(path).program
     return how === 'retry' || way === 'console' || way === 'command by filter'
       ? way
       : 'command by ID'
   }
 
-  #askForRun(run: WorkflowSummary, wish: Wish, revision: string | undefined): Ask {
+  #askForRun(run: WorkflowSummary, wanted: RepairRequest, revision: string | undefined): Ask {
     const path = run.id.slice(1)
     const { workflows, workflow, id } = openRun(this.#deployment, this.#ledgerOf(path), path)
-    const request = { name: run.name, id: run.id, reason: REASON, ...wish.options }
+    const request = { name: run.name, id: run.id, reason: REASON, ...wanted.options }
     const command = (more: object) =>
       isApplied(this.run('workflows.retry', { ...request, ...more }))
     const ways = {
@@ -167,13 +172,13 @@ export class Repairs {
           ? await this.#askForGroup(`workflow:${run.name}`, path, allow)
           : undefined) ?? command({ allow, revision }),
     } satisfies Record<string, Ask>
-    return ways[this.#wayOf(wish)]
+    return ways[this.#wayOf(wanted)]
   }
 
-  #askForJob(listed: ListedJob, wish: Wish): Ask {
+  #askForJob(listed: ListedJob, wanted: RepairRequest): Ask {
     const { name, id, path, revision, error } = listed
     const { jobs, job } = openJob(this.#deployment, this.#ledgerOf(path), path)
-    const request = { name, reason: REASON, ...wish.options }
+    const request = { name, reason: REASON, ...wanted.options }
     const command = (more: object) => isApplied(this.run('jobs.retry', { ...request, id, ...more }))
     // Other jobs of the same run can have the same error.
     const hasOwnError = listed.parent === null && error?.includes(wordOf(path)) === true
@@ -192,7 +197,7 @@ export class Repairs {
         (hasOwnError ? await this.#askForGroup(name, path, allow) : undefined) ??
         command({ allow, revision }),
     } satisfies Record<string, Ask>
-    return ways[this.#wayOf(wish)]
+    return ways[this.#wayOf(wanted)]
   }
 
   /** Repairs the group with the errors of one program. Returns `undefined` if the work is in no such group. */
