@@ -37,8 +37,8 @@ export function collect(value: string, earlier: readonly string[] | undefined): 
 }
 
 /** The option that accepts a risk of a repair. */
-export const ALLOW_OPTION = [
+export const ALLOW_OPTION: readonly [flags: string, help: string, parse: typeof collect] = [
   '--allow <risk>',
   'accept a risk that a refusal has named: duplicate, compensated, handled or canceled',
   collect,
-] as const
+]
