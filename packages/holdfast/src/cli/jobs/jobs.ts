@@ -120,9 +120,13 @@ export async function runChange(
   const { count, notes } = await runOnService(system, service, `jobs.${action}`, parameters)
   if (options.json) return printJson({ service: service.name, name, dryRun, count, notes })
   const jobs = plural(count, 'job')
-  if (dryRun) print(`Nothing was changed. Pass --yes to ${assume ? 'settle' : action} ${jobs}.`)
+  const change = assume ? `record ${jobs} as ${assume}` : `${action} ${jobs}`
+  if (dryRun) print(`Nothing was changed. Pass --yes to ${change}.`)
   else if (assume) print(`${jobs} recorded as ${assume}`)
   else print(`${jobs} ${action === 'retry' ? 'retried' : 'canceled'}`)
+  if (assume === 'succeeded') print('The writes of `complete` are left to you.')
+  if (assume === 'failed')
+    print('`onFailed` then runs, also if it has run after an earlier failure.')
   for (const note of notes) print(note)
 }
 

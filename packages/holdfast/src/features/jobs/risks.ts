@@ -27,7 +27,8 @@ const JOB_RISKS = [
   },
   {
     risk: 'handled',
-    problem: 'has committed its `onFailed`',
+    problem:
+      'has committed its `onFailed`, which is not undone and runs again after another failure',
     // Version 0.3 has no mark, but it has set `setback_at` for every failure except one that `onFailed` has handled.
     sql: `status = 'failed' and (context->'isHandled' is not null or coalesce(setback_at, '-infinity') < started_at)`,
   },
@@ -61,7 +62,7 @@ export function describeRisks(found: readonly FoundRisk[]): { problem: string; f
   const names = RISKS.filter((name) => found.some(({ risk }) => risk === name))
   const options = names.map((name) => `--allow ${name}`).join(' ')
   const assume = names.includes('duplicate')
-    ? ' To record an unknown outcome instead, use `--assume`.'
+    ? ' To record an unknown outcome instead, use `--assume succeeded` or `--assume failed`.'
     : ''
   return {
     problem: found.map(({ problem }) => problem).join(', and '),
