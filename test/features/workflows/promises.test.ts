@@ -325,6 +325,18 @@ test('P9: a pivot that has lost never starts, even if its helper would abort the
   assert.deepEqual([await run.claim(HOUR_MS), run.isFinished], [[], true])
 })
 
+test('P9: a pivot that has lost never starts, even if its helper would then combine a step with a value', async () => {
+  const run = await begin(async (w) => {
+    const fallback = pay(w, 'two')
+      .catch(nothing)
+      .then(() => Promise.all([send(w, 'notice'), Promise.resolve('cached')]))
+    await Promise.race([send(w, 'one'), fallback])
+    await w.sleep('rest', '1h')
+  })
+
+  assert.deepEqual(await run.end('ok'), [])
+})
+
 test('the combinators are restored after an experiment', async () => {
   const before = Object.getOwnPropertyDescriptors(Promise)
   await Promise.all([1, 2].map(() => begin((w) => Promise.race([send(w, 'a'), Promise.resolve()]))))

@@ -48,6 +48,8 @@ interface Combinator {
 /** What one execution of a function has done with promises. */
 class Observation {
   probe: Probe | undefined
+  /** Counts how often experiments have rejected steps. */
+  rounds = 0
   /** Each unsettled input of a combinator, with the latest combinator that it was passed to. */
   readonly inputs = new Map<unknown, Combinator>()
   /** Each promise that the function has created, with the promises that were derived from it. */
@@ -75,6 +77,7 @@ class Observation {
       isRace: !real.name.startsWith('all'),
       causes: [this.#scope.lastOutcome],
     }
+    const calledInRound = this.rounds
     const joined: (string | undefined)[] = []
     let areAwaitedAgain: readonly (() => boolean)[] = []
     whenSettled(promise, () => {
@@ -91,6 +94,8 @@ class Observation {
         const { settledBy } = combinator
         const isLatest = this.inputs.get(input) === combinator && this.inputs.delete(input)
         if (this.probe === undefined) joined.push(this.#scope.lastOutcome)
+        // An input that settles at once says nothing about the steps beside it.
+        else if (this.rounds === calledInRound) return
         else if (settledBy === undefined) reject(PRETENDED_FAILURE)
         else if (!isLatest || settledBy === this.probe) return
         else if (settledBy !== 'function') this.probe.arrivals.push(settledBy.lostAt)
@@ -237,14 +242,17 @@ export async function findLostSteps(
 async function findLostCombinator(replay: Replay, name: string): Promise<Combinator | undefined> {
   const { ending, problem } = replay
   const probe: Probe = { arrivals: [], calls: 0 }
-  observationOf(replay.scope).probe = probe
+  const observation = observationOf(replay.scope)
+  observation.probe = probe
   let steps: readonly string[] = [name]
   for (
     let round = 0;
     round < PRETENDED_ROUNDS_MAX && steps.length > 0 && probe.arrivals.length === 0;
     round += 1
-  )
+  ) {
+    observation.rounds += 1
     steps = await replay.pretend(steps, PRETENDED_FAILURE)
+  }
   const hasReacted =
     ending === undefined &&
     (steps.length > 0 || replay.ending !== undefined || replay.problem !== problem)
