@@ -12,6 +12,7 @@ import {
   type Children,
   type Combinator,
   type EventType,
+  isJobKind,
   keepsChildren,
   nameStatements,
   type Run,
@@ -263,7 +264,9 @@ export class Interpreter {
 }
 
 function isLastingEffect(statement: Statement | undefined): boolean {
-  return statement?.kind === 'effect' ? statement.role !== 'fee' : 'runs' in Object(statement)
+  if (statement?.kind !== 'effect') return 'runs' in Object(statement)
+  // The engine cannot know what a child has done.
+  return statement.role !== 'fee' || isJobKind(statement.via)
 }
 
 function isStep(statement: Statement): boolean {
