@@ -140,8 +140,8 @@ function repairRoute(): Handlers<WorkflowRoutes>['POST /api/workflow/retry'] {
     withoutPayloads: {
       message: 'show',
       revision: 'show',
-      lines: hideReason,
-      risks: { risk: 'show', problem: hideReason },
+      lines: 'show',
+      risks: { risk: 'show', problem: 'show' },
     },
     run: async (context, given) => {
       assertRevision(given)
@@ -154,11 +154,6 @@ function repairRoute(): Handlers<WorkflowRoutes>['POST /api/workflow/retry'] {
       return { message, revision, lines: describeRepair(report), risks }
     },
   }
-}
-
-/** Removes the text that the application has passed to `cancel` or `abort`. */
-function hideReason(line: string): string {
-  return line.replace(/(was (?:canceled|aborted)) \(.*\)/s, '$1')
 }
 
 /** Returns one run with the steps of its current cycle. */

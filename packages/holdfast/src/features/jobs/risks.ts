@@ -7,7 +7,7 @@ import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
 import type { Parameters } from '../../host/index.ts'
 import { type Risk, RISKS } from '../../model/index.ts'
 
-/** A risk of some work. `problem` continues a sentence whose subject is that work. */
+/** A risk of some work. `problem` continues a sentence whose subject is that work, and never quotes a payload. */
 export interface FoundRisk {
   readonly risk: Risk
   readonly problem: string

@@ -220,10 +220,10 @@ class RepairPlanner {
     const goesForward = hasRunEnded(this.#run) || (status === 'running' && assumption === undefined)
     const wasTooLate = journal.phase.state === 'committed'
     if (goesForward && !wasTooLate && cancelReason?.startsWith(CANCELED_BY_PARENT) === false)
-      this.#addRisk('canceled', `was canceled (${cancelReason})`)
+      this.#addRisk('canceled', 'was canceled')
     if (!this.#hasFailed) return
     if (journal.failure?.reason === 'aborted')
-      this.#addRisk('canceled', `was aborted (${journal.failure.code})`)
+      this.#addRisk('canceled', 'was aborted')
     if (hasEnded(journal.get(ON_COMPENSATED)?.step))
       this.#addRisk('handled', 'has committed its `onCompensated`')
     if (hasEvents)
