@@ -222,8 +222,7 @@ class RepairPlanner {
     if (goesForward && !wasTooLate && cancelReason?.startsWith(CANCELED_BY_PARENT) === false)
       this.#addRisk('canceled', 'was canceled')
     if (!this.#hasFailed) return
-    if (journal.failure?.reason === 'aborted')
-      this.#addRisk('canceled', 'was aborted')
+    if (journal.failure?.reason === 'aborted') this.#addRisk('canceled', 'was aborted')
     if (hasEnded(journal.get(ON_COMPENSATED)?.step))
       this.#addRisk('handled', 'has committed its `onCompensated`')
     if (hasEvents)
