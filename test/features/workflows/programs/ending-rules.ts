@@ -8,10 +8,8 @@ import { flatten, isWithin, parentOf, runOf, SECONDS } from './program.ts'
 const lastCycleOf = (ledger: Ledger, run: string): string => `${run}/${ledger.cycleOf(run)}`
 
 /** True if a run aborts after a payout, or has ended without awaiting a step that has failed or paid. */
-function hasMistake(ledger: Ledger, run: string): boolean {
-  const name = /Step '(\w+)' has (?:failed, but it is not awaited|lost a race)/.exec(
-    ledger.notes('stuck', run).at(-1)?.value ?? '',
-  )?.[1]
+function hasMistake(ledger: Ledger, run: string, reason: string): boolean {
+  const name = /Step '(\w+)' has (?:failed, but it is not awaited|lost a race)/.exec(reason)?.[1]
   const step = `${lastCycleOf(ledger, run)}/${name}`
   const isDeferred = [...ledger.statements.values()].some(
     (each) => each.kind === 'later' && each.step === ledger.statements.get(step),
@@ -34,7 +32,7 @@ function hasMistake(ledger: Ledger, run: string): boolean {
 export const ENDING_RULES: Rules = {
   *'a correct program is never parked as a mistake'(ledger) {
     for (const { path, value } of ledger.notes('stuck'))
-      if (!value.includes('needs an operator') && !hasMistake(ledger, path))
+      if (!value.includes('needs an operator') && !hasMistake(ledger, path, value))
         yield `${path}: ${value}`
   },
 
@@ -44,14 +42,11 @@ export const ENDING_RULES: Rules = {
       if (status === 'running' || status === 'compensating')
         yield `${path} is ${status} at ${steps.join()}. ${stuckReason}`
     // A child that aborts, times out or was abandoned cannot complete, and after a payout its parent cannot fail.
-    for (const { path } of ledger.repairs(/^abandon in the end/))
-      if (
-        !hasMistake(ledger, path) &&
-        !/The run timed out|ended as abandoned/.test(
-          ledger.notes('stuck', path).at(-1)?.value ?? '',
-        )
-      )
-        yield `no repair continues ${path}: ${ledger.notes('stuck', path).at(-1)?.value}`
+    for (const { path } of ledger.repairs(/^abandon in the end/)) {
+      const reason = ledger.notes('stuck', path).at(-1)?.value ?? ''
+      if (!hasMistake(ledger, path, reason) && !/The run timed out|ended as abandoned/.test(reason))
+        yield `no repair continues ${path}: ${reason}`
+    }
   },
 
   *'a completed cycle keeps exactly the effects that its function has received'(ledger) {
