@@ -31,7 +31,7 @@ export const ownClientMutants: readonly Mutant[] = [
   {
     number: 'M104',
     description: "Prisma's own timeout applies in a function of `db`",
-    patches: [patch('libraries/prisma.ts', 'timeout: NO_TIMEOUT_MS,', '')],
+    patches: [patch('libraries/prisma.ts', ': NO_TIMEOUT_MS,', ': options.timeout,')],
     killedBy: {
       file: 'test/conformance/own-clients/prisma.pg.test.ts',
       test: "P2: Prisma's timeout does not end a transaction of a function, not even its first",

@@ -45,3 +45,14 @@ test("P2: Prisma's timeout does not end a transaction of a function, not even it
 
   assert.deepEqual(await takeOrders(), [{ id: 'slow' }])
 })
+
+test('P2: the Rust engine gets a timeout soon after the deadline, because it keeps each transaction that long', async (t) => {
+  const native = await clientNamed("Prisma's native engine").open(url)
+  t.after(() => native.close())
+  const { mock } = t.mock.method(Reflect.get(native.db, '_engine'), 'transaction')
+
+  await transact(native.db, async () => {})
+
+  const { timeout } = Object(mock.calls[0]?.arguments.at(2))
+  assert.ok(timeout > 120_000 && timeout < 180_000, `the timeout is ${timeout} ms`)
+})

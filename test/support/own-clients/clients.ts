@@ -323,6 +323,7 @@ const prismaEngine: OwnClient = {
         },
       },
       _engine: {
+        name: 'LibraryEngine',
         async transaction(
           action: string,
           _headers: object,

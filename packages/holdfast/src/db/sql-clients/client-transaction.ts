@@ -25,6 +25,7 @@ import type { ConnectionPool } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
+import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
 import {
   assertOutsideTransaction,
@@ -162,7 +163,8 @@ class ClientPool implements ConnectionPool {
     const delay = devHooks.beforeClientTransaction?.()
     if (delay !== undefined) await delay
     const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
-    const limits = { connectTimeoutMs: waitMsMax }
+    const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
+    const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
     const connection = new ClientConnection(this.#db, limits, target?.schema ?? DEFAULT_SCHEMA)
     let setup: Setup
     try {

@@ -22,6 +22,8 @@ export type Send = (statement: JsonStatement, params: readonly unknown[]) => Pro
 /** Replaces the limits of a library that has its own, in milliseconds. */
 export interface ClientLimits {
   readonly connectTimeoutMs: number
+  /** Holdfast has given up on the transaction by then. */
+  readonly timeoutMs: number
 }
 
 /** The callback of a transaction. It receives the library's own object. */

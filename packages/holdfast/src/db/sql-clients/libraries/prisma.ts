@@ -4,7 +4,8 @@
  * Invariants:
  *   P1. A transaction that Holdfast has opened ends only after its requests have finished. A nested write is one request
  *       with many statements, and Prisma would send the rest of them after the ROLLBACK, where they autocommit.
- *   P2. For the same reason, Prisma's own timeout never expires. It would not wait for a request that is still running.
+ *   P2. Prisma's own timeout never ends a request that is still running, for the same reason. The Rust engine waits for
+ *       it, but keeps even a finished transaction in memory until its timeout. Other engines get no timeout.
  *   P3. Holdfast's statements in a nested transaction take turns with the rollbacks. Prisma does not refuse those of a
  *       nested transaction that has ended, which would then commit with the outer one.
  */
@@ -38,6 +39,9 @@ const NOT_OPEN = 'P2028'
 
 /** About 12 days. Holdfast ends the transaction at its own deadline (P2). */
 const NO_TIMEOUT_MS = 2 ** 30
+
+/** The values of `_engine.name` for the Rust engine of Prisma 5 and 6. */
+const RUST_ENGINES: readonly unknown[] = ['LibraryEngine', 'BinaryEngine']
 
 /** One call of a model's method, or one raw query. */
 interface Request {
@@ -91,6 +95,7 @@ interface Gated {
 
 /** What is known about one engine. The keys of its maps are the IDs of transactions. */
 interface Observed {
+  readonly isRustEngine: boolean
   isGuarded: boolean
   readonly gated: Map<unknown, Gated>
   /** The last turn of each transaction that has one in progress (P3). */
@@ -160,7 +165,8 @@ function observe(value: unknown): Observed {
   const { _engine: engine, _requestHandler: handler } = expectMembers(NAME, value, SHARED)
   const found = observed.get(engine)
   if (found) return found
-  const state: Observed = { isGuarded: false, gated: new Map(), turns: new Map() }
+  const isRustEngine = RUST_ENGINES.includes(member(engine, 'name'))
+  const state: Observed = { isRustEngine, isGuarded: false, gated: new Map(), turns: new Map() }
   observed.set(engine, state)
   replaceMethod(handler, 'request', (send, request) => sendRequest(state, request, send))
   replaceMethod(engine, 'transaction', (transaction, action, headers, info) => {
@@ -198,11 +204,11 @@ async function begin(
   const current = opening.getStore()
   if (current === undefined) return send()
   current.isApplied = true
-  const { connectTimeoutMs } = current.limits
+  const { connectTimeoutMs, timeoutMs } = current.limits
   return send({
     ...options,
     maxWait: Math.ceil(Math.max(options.maxWait ?? 0, connectTimeoutMs)),
-    timeout: NO_TIMEOUT_MS,
+    timeout: state.isRustEngine ? Math.ceil(timeoutMs) : NO_TIMEOUT_MS,
   })
 }
 
