@@ -17,7 +17,7 @@ test('the transaction fails, and the pool has room for the next one', async () =
   })
   const db = drizzle(pool.on('error', () => {}))
   const transact = async () =>
-    findLibrary(db)?.transact(db, async () => {}, { connectTimeoutMs: 120_000 })
+    findLibrary(db)?.transact(db, async () => {}, { connectTimeoutMs: 120_000, timeoutMs: 120_000 })
   pool.once('acquire', (client) => Object(client).connection.stream.destroy())
 
   await assert.rejects(transact(), /begin/)

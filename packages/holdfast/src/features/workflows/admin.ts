@@ -319,7 +319,8 @@ export type OperatorCancelResult =
   | 'failed'
 
 /**
- * Cancels a run and its descendants. For a run that has already failed, that only gives a later repair the risk `canceled`.
+ * Cancels a run and its descendants. For a run that has already failed, that only gives a later repair
+ * the risk `canceled`.
  *
  * @throws HF_USAGE if it has completed or was abandoned.
  */
