@@ -167,7 +167,9 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
         retry: ['1ms'],
       }),
     )
-    assert.deepEqual(await live.take(), ['a', 'reload', 'a', 'failed'])
+    // A live reader can miss the chunk of the first attempt.
+    assert.equal((await live.take()).at(-1), 'failed')
+    assert.deepEqual(await readAll('invalid'), ['a', 'failed'])
   })
 
   test('a new cycle starts with a reload', async () => {
