@@ -69,7 +69,7 @@ async function openRig(isolation: TransactionIsolation) {
         return handler(tx)
       }),
     /** Starts a request, and returns once its handler has run. It ends when `finish` is called. */
-    async hold(handler: Handler, instance = newInstance()) {
+    async hold(handler: Handler, instance = newInstance({ timers: nodeTimers })) {
       const [hasRun, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const response = rig.send(async (tx) => {
         const result = await handler(tx)
@@ -114,7 +114,10 @@ async function openRig(isolation: TransactionIsolation) {
 const hasCode = (code: Parameters<typeof isHoldfastError>[1]) => (error: unknown) =>
   isHoldfastError(error, code)
 
-/** Refuses after a failed statement, which has already released the transaction's locks. */
+/**
+ * Refuses after a failed statement, which releases the transaction's locks. PostgreSQL reports the error first, so the
+ * next request may have to poll.
+ */
 const refuseAfterError: Handler = async (tx) =>
   tx.query('select 1 / 0').then(
     () => DONE,
@@ -252,6 +255,7 @@ test('K2: a duplicate on the same instance stops waiting, and does not block lat
 test('O2: if another instance takes the key before a business error is stored, both get its response', async () => {
   const rig = await openRig('read committed')
   const original = await rig.hold(refuseAfterError)
+  rig.resume()
 
   const winner = await rig.send(succeed)
 
@@ -262,6 +266,7 @@ test('O2: if another instance takes the key before a business error is stored, b
 test('a tombstone that arrives before a business error is stored stays in place', async () => {
   const rig = await openRig('read committed')
   const original = await rig.hold(refuseAfterError)
+  rig.resume()
 
   assert.equal(await rig.cancel(), 'absent')
 
@@ -274,6 +279,7 @@ test('the primary key rolls a command back if its row was written without the lo
   const original = await rig.hold(succeed)
   const { text, params } = insertRecordStatement(claim, { status: 200, body: 'other' })
   await database.query(text, params)
+  rig.resume()
 
   await assert.rejects(original.finish(), { effect: 'none' })
 
