@@ -11,6 +11,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { transformSync } from 'esbuild'
 import { type OutputOptions, rolldown } from 'rolldown'
 import { findViolations } from './check-licenses.ts'
+import { inlineSql } from './inline-sql.ts'
 
 const TARGET = 'node22.12'
 
@@ -62,6 +63,7 @@ async function emitCommonJs(
     input: Object.fromEntries(entryPoints.map((name) => [name, `./src/${name}.ts`])),
     external: (id) => installed.some((name) => `${id}/`.startsWith(`${name}/`)),
     platform: 'node',
+    plugins: [inlineSql],
     preserveEntrySignatures: 'strict',
     experimental: { chunkOptimization: { avoidRedundantChunkLoads: false } },
     transform: { target: TARGET, define: importMeta },

@@ -36,11 +36,13 @@ export function injectBug({ patches }: Pick<Bug, 'patches'>): () => void {
       return source === undefined ? loaded : { ...loaded, source }
     },
   })
-  // Programs are loaded by the simulator, which reads their files itself.
+  // Programs are loaded by the simulator, which reads their files itself. The runtime reads its SQL by URL.
   fs.readFileSync = new Proxy(readFileSync, {
-    apply: (real, self, args: readonly unknown[]): unknown =>
-      (typeof args[0] === 'string' && args[1] === 'utf8' ? readPatched(args[0]) : undefined) ??
-      Reflect.apply(real, self, args),
+    apply(real, self, args: readonly unknown[]): unknown {
+      const path = args[0] instanceof URL ? fileURLToPath(args[0]) : args[0]
+      const patched = typeof path === 'string' && args[1] === 'utf8' ? readPatched(path) : undefined
+      return patched ?? Reflect.apply(real, self, args)
+    },
   })
   syncBuiltinESMExports()
   return () => {

@@ -295,7 +295,7 @@ export async function emitSteps(
 /** Empties all tables between tests. */
 export async function clear(database: Database): Promise<void> {
   await database.query(
-    'truncate hf.outbox, hf.waiting_event, hf.waiting_event_key_turn, hf.waiting_event_account_turn, hf.inbox, hf.lease, hf.subscription, seen',
+    'truncate hf.outbox, hf.waiting_event, hf.waiting_event_turn, hf.inbox, hf.lease, hf.subscription, seen',
   )
 }
 

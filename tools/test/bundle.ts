@@ -11,6 +11,7 @@ import { isAbsolute, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type InputOptions, rolldown } from 'rolldown'
 import { BUNDLE_FOLDER, RUNTIME_SOURCES } from '../../test/support/node-options.ts'
+import { inlineSql } from '../inline-sql.ts'
 
 const SOURCES = fileURLToPath(RUNTIME_SOURCES)
 const BUNDLE = fileURLToPath(BUNDLE_FOLDER)
@@ -21,7 +22,8 @@ export async function updateBundle(): Promise<void> {
     .filter((file) => !file.endsWith('.test.ts'))
     .toSorted()
   const hash = createHash('sha256').update(readFileSync(import.meta.filename))
-  for (const file of modules) hash.update(file).update(readFileSync(join(SOURCES, file)))
+  for (const file of [...modules, ...globSync('**/*.sql', { cwd: SOURCES }).toSorted()])
+    hash.update(file).update(readFileSync(join(SOURCES, file)))
   const marker = join(BUNDLE, hash.digest('hex'))
   if (existsSync(marker)) return
 
@@ -59,6 +61,7 @@ function optionsFor(entryPoints: readonly string[]): InputOptions {
     input: Object.fromEntries(entryPoints.map((file) => [file, join(SOURCES, file)])),
     external: (id) => !id.startsWith('.') && !isAbsolute(id),
     platform: 'node',
+    plugins: [inlineSql],
     treeshake: false,
     preserveEntrySignatures: 'allow-extension',
   }

@@ -67,24 +67,34 @@ export async function startHost(
   return host
 }
 
-/** Checks T1 of `turns.ts` in one snapshot. */
+/** Checks ready-items-are-reachable (`claim.sql`) in one snapshot. */
 export async function assertCovered(db: Executor, table: string): Promise<void> {
   const { rows } = await db.query(`
-    select 'item' as uncovered, account, key from hf.${table} as item where status = 'ready' and not exists (
-      select from hf.${table}_key_turn where from_at <= item.wake_at
-        and split_part(name, '@', 1) = item.name
-        and coalesce(nullif(split_part(name, '@', 2), '')::int, 1) <= item.version
-        and (account, tenant, key, rank) = (item.account, item.tenant, item.key, ${RANK_SQL}))
+    select 'item' as uncovered, account, key
+    from hf.${table} as item
+    where status = 'ready' and not exists (
+      select
+      from hf.${table}_turn
+      where (line, account, key, version) = (hf.${table}_line(item.name, item.key), item.account, item.key, item.version)
+        and rank = ${RANK_SQL}
+        and (key = '' or tenant = item.tenant)
+        and from_at <= item.wake_at
+        and not has_keys)
     union all
-    select 'key', account, key from hf.${table}_key_turn as lane where not exists (
-      select from hf.${table}_account_turn where from_at <= lane.turn_at and (name, account, rank) = (lane.name, lane.account, lane.rank))`)
-  assert.deepEqual(rows, [], 'T1')
+    select 'key', account, key
+    from hf.${table}_turn as lane
+    where key <> '' and not exists (
+      select
+      from hf.${table}_turn
+      where (line, account, rank, version) = (lane.line, lane.account, lane.rank, lane.version)
+        and from_at <= lane.turn_at
+        and has_keys)`)
+  assert.deepEqual(rows, [], 'ready-items-are-reachable')
 }
 
-/** Counts the rows in both tables of turns. */
+/** Counts the turns. */
 export async function countTurns(db: Executor, table: string): Promise<number> {
-  const text = `select id from hf.${table}_key_turn union all select id from hf.${table}_account_turn`
-  return (await db.query(text)).rows.length
+  return (await db.query(`select from hf.${table}_turn`)).rows.length
 }
 
 interface Row {
@@ -183,7 +193,7 @@ export class WorkRig implements AsyncDisposable {
     const table = `hf.${this.#driver.table}`
     await this.enqueue(items.map((item) => ({ ...item, delay: '1h' })))
     // A run is ready until its driver delays it, and a worker would first have to remove each of those turns.
-    await this.db.query(`delete from ${table}_key_turn
+    await this.db.query(`delete from ${table}_turn
       where account = '' and key in (select key from ${table} where status = 'scheduled')`)
     await this.db.query(`update ${table} set tenant = key, account = key, status = 'ready',
       wake_at = wake_at - interval '1 hour' where status = 'scheduled'`)

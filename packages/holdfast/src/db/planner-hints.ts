@@ -22,7 +22,7 @@ export const OPTIMIZATION_FENCE = 'offset 0'
 /**
  * A condition that lets a scan of a table of turns use the index in the order of turns.
  *
- * It is true for every row. The `_account_order` and `_key_order` indexes (`tables/work.ts`) are
+ * It is true for every row. The `_turn_accounts` and `_turn_keys` indexes (`queue/turns.sql`) are
  * partial indexes with this condition, so PostgreSQL considers them only for scans that repeat it.
  * A lookup of one account or key omits it and therefore uses the primary key. With the other index,
  * that lookup would read the turns of all accounts or keys.

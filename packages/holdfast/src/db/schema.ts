@@ -7,7 +7,9 @@
  *
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
+import { readFileSync } from 'node:fs'
 import type { Migration } from './migrations/migration.ts'
+import { queueSql } from './queue/migrations.ts'
 import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
@@ -16,7 +18,7 @@ import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { PRODUCER_TABLES } from './tables/producers.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
 import { OVERRIDE_TABLES } from './tables/overrides.ts'
-import { attemptColumnsSql, keyLineIndexSql } from './tables/work.ts'
+import { attemptColumnsSql } from './tables/work.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -32,13 +34,14 @@ comment on table  hf.migration          is 'Migrations that have been applied to
 comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> for one of its features, service for the service''s tables';
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
+const QUEUE = queueSql('waiting_event')
+const EVENT_FUNCTIONS = readFileSync(new URL('./queue/events.sql', import.meta.url), 'utf8')
+
 /** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
 export const CORE_MIGRATIONS_MIN = 5
 
 /**
- * The core's migrations. Never edit a released migration; add a new one. It must stay
- * compatible with the previous release, which runs on the same tables during a rolling deploy and
- * after a rollback.
+ * The core's migrations. `docs/contributing/changes.md` has the rules for changing them.
  */
 export const CORE_MIGRATIONS: readonly Migration[] = [
   {
@@ -52,6 +55,7 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
       BUCKET_TABLES,
       AUDIT_TABLES,
     ].join(''),
+    releasedChecksum: 'e3ebc77909cbf475523139fb1eb914c4d3efe38e40b9cbf6e98614a1567c67a0',
   },
   { number: 2, name: 'overrides', sql: OVERRIDE_TABLES },
   {
@@ -59,6 +63,9 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     name: 'attempt_history',
     sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
   },
-  { number: 4, name: 'subscription_lines', sql: keyLineIndexSql('waiting_event') },
+  { number: 4, name: 'subscription_lines', sql: '', releasedChecksum: '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276' },
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
+  { number: 6, name: 'turns_needs_6', sql: QUEUE.turns },
+  { number: 7, name: 'functions', sql: EVENT_FUNCTIONS + QUEUE.claim },
+  { number: 8, name: 'backfill', sql: QUEUE.backfill },
 ]

@@ -18,6 +18,7 @@
  * - `independent-write`: does not look like a write, and what it writes does not depend on the application's rows.
  * - `commit-guard`: declares or closes the cursor that makes a COMMIT fail, and that prevents PREPARE TRANSACTION.
  * - `unlogged`: writes only to an unlogged table, so its commit does not wait for a standby.
+ * - `claim`: calls the function that completes and claims items. It writes only to Holdfast's tables.
  * - `job-poll`: looks for due or expired jobs or for server-sent events, or renews the leases of jobs. A printed trace hides it.
  */
 export type StatementTag =
@@ -31,6 +32,7 @@ export type StatementTag =
   | 'independent-write'
   | 'commit-guard'
   | 'unlogged'
+  | 'claim'
   | 'job-poll'
 
 /** Returns the comment that gives a statement a tag. */

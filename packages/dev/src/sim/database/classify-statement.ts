@@ -188,8 +188,9 @@ function classify(original: string): StatementInfo {
   const isFrameworkWrite = FRAMEWORK_WRITE.test(text) || hasTag(original, 'independent-write')
   const calls = text.toLowerCase().match(QUALIFIED_CALLS) ?? []
   const enqueues = ENQUEUES.test(text)
+  const claims = hasTag(original, 'claim')
   const isUnsafeToReplay =
-    !isFrameworkWrite && (WRITES_WHAT_IT_READS.test(text) || (enqueues && /\bfrom\b/i.test(text)))
+    !isFrameworkWrite && (claims || WRITES_WHAT_IT_READS.test(text) || (enqueues && /\bfrom\b/i.test(text)))
   const isProbe = CATALOG_LOCK.test(text)
   const keepsBackend = isOpaque || (!isFrameworkWrite && !isProbe && KEEPS_BACKEND.test(text))
   return {
@@ -227,7 +228,7 @@ function classify(original: string): StatementInfo {
     commits: /^(?:commit|end)(?:\s+(?:work|transaction))?$/i.test(text),
     ends: /^\s*(?:commit|end|rollback|abort)\b/i.test(text),
     rollsBack: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
-    commitsNothing: !isScript && !enqueues && /^\s*(?:select|rollback|abort)\b/i.test(text),
+    commitsNothing: !isScript && !enqueues && !claims && /^\s*(?:select|rollback|abort)\b/i.test(text),
     isUserStatement:
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     changesRows:

@@ -14,6 +14,7 @@
  *   F4. A migration that breaks older versions has a name that ends in `_needs_N`. A version that
  *       lacks migration N of that scope refuses the database.
  *   F5. Such a migration is refused while N is pending too, because a version without N may be running.
+ *       If N is its own number, the running version stops safely instead.
  *   F6. A database of version 0.2 is refused, because this version cannot run beside that one. A new
  *       database never looks like one, because the core's migrations commit together (U4).
  */
@@ -148,7 +149,9 @@ function assertCompatible(
       fix: 'Use the version of Holdfast that migrated this database, or the minor version before it.',
     })
   }
-  const premature = known.find((each) => neededNumberOf(each) > applied.length)
+  const premature = known.find(
+    (each) => neededNumberOf(each) > applied.length && neededNumberOf(each) < each.number,
+  )
   if (premature === undefined || applied.length === 0) return
   throw new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
     detail: `${scope}/${fileNameOf(premature)} would break the version that last migrated this database`,

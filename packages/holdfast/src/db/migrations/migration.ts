@@ -16,6 +16,11 @@ export interface Migration {
   readonly name: string
   readonly sql: string
   /**
+   * Set on one of Holdfast's migrations whose `sql` no longer has the parts that later ones replace or drop, such as an
+   * earlier text of a function. It is the checksum of the whole text, which databases have recorded.
+   */
+  readonly releasedChecksum?: string
+  /**
    * The path within the folder, if a tool such as Prisma or drizzle-kit generated the migration. It
    * then identifies the migration instead of `number`.
    */
@@ -88,8 +93,8 @@ export function fileNameOf({ number, name, path }: Omit<Migration, 'sql'>): stri
 }
 
 /** Returns the hexadecimal SHA-256 of the SQL. LF and CRLF line endings give the same checksum. */
-export function checksumOf({ sql }: Pick<Migration, 'sql'>): string {
-  return createHash('sha256').update(sql.replaceAll('\r\n', '\n')).digest('hex')
+export function checksumOf({ sql, releasedChecksum }: Pick<Migration, 'sql' | 'releasedChecksum'>): string {
+  return releasedChecksum ?? createHash('sha256').update(sql.replaceAll('\r\n', '\n')).digest('hex')
 }
 
 /** Creates an HF_MIGRATION_INVALID error. */

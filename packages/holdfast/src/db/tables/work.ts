@@ -11,7 +11,7 @@ export const PRIORITY_MAX = 100
 /** After this many crashes in a row, an item is a suspect. */
 export const CRASHES_SUSPECT = 2
 
-/** An account's ready items start in ascending order of this. */
+/** An account's ready items start in ascending order of this. `hf.rank_of` must match it. */
 export const RANK_SQL: string = `(case when crashes > 0 then -${PRIORITY_MAX} - crashes else -priority end)`
 
 /** True for an item that has crashed although it ran as a suspect. */
@@ -52,33 +52,9 @@ export const WORK_COLUMNS: string = `
 
 const VACUUM_OFTEN = '(autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000)'
 
-const TURN_COLUMNS = `
-  id      bigint generated always as identity,
-  turn_at timestamptz not null,
-  from_at timestamptz not null,
-  rank    int not null,
-  name    text collate "C" not null,
-  account text collate "C" not null`
-
-/** Returns the statement that gives the ready items among `items` a turn (T1 in `execution/work/turns.ts`). */
-const addTurnsSql = (table: string, items: string): string => `
-  with added as (
-    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
-    select name, account, ${RANK_SQL}, tenant, key, min(wake_at), moment from ${items} where status = 'ready'
-    group by 1, 2, 3, 4, 5 order by 6 returning id, name, account, rank)
-  insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at)
-  select name, account, rank, moment, moment from added group by 1, 2, 3 order by min(id)`
-
-/** The same for one item. Setting up the aggregates would take longer than the inserts. */
-const addTurnSql = (table: string, item: string): string => `
-  with added as (
-    insert into hf.${table}_key_turn (name, account, rank, tenant, key, from_at, turn_at)
-    select name, account, ${RANK_SQL}, tenant, key, wake_at, moment from ${item} where status = 'ready' returning name, account, rank)
-  insert into hf.${table}_account_turn (name, account, rank, from_at, turn_at) select name, account, rank, moment, moment from added`
-
 /** Returns the SQL that completes a table with `WORK_COLUMNS`. */
 export const workTablesSql = (table: string): string =>
-  itemsSql(table) + turnsSql(table) + limitsSql(table)
+  itemsSql(table) + limitsSql(table)
 
 const itemsSql = (table: string): string => `
 alter table hf.${table} set ${VACUUM_OFTEN};
@@ -99,50 +75,6 @@ comment on column hf.${table}.retrying_since is 'First setback since the last pr
 comment on column hf.${table}.setback_at     is 'Latest setback';
 comment on column hf.${table}.retried_ms     is 'The part of retry.maxDuration that attempts and their delays have used';
 comment on column hf.${table}.expires_at     is 'When the row is deleted. Null until the item has finished';
-`
-
-const turnsSql = (table: string): string => `
--- Only the scans in the order of turns say "id > 0", so no other statement can be planned with their indexes.
-create table hf.${table}_account_turn (${TURN_COLUMNS},
-  primary key (name, account, turn_at, id)
-) with ${VACUUM_OFTEN};
-create index ${table}_account_order on hf.${table}_account_turn (name, turn_at, id) where id > 0;
-comment on table  hf.${table}_account_turn         is 'The order in which accounts get free slots';
-comment on column hf.${table}_account_turn.from_at is 'Covers the turns of keys with this account and rank from this turn_at on';
-
-create table hf.${table}_key_turn (${TURN_COLUMNS},
-  tenant  text collate "C" not null,
-  key     text collate "C" not null,
-  held_by text collate "C",
-  primary key (name, account, key, turn_at, id)
-) with ${VACUUM_OFTEN};
-create index ${table}_key_order on hf.${table}_key_turn (name, account, rank, turn_at, id) where id > 0;
-create index ${table}_key_held  on hf.${table}_key_turn (held_by, turn_at) where held_by is not null;
-comment on table  hf.${table}_key_turn         is 'The order in which the keys of an account get its slots';
-comment on column hf.${table}_key_turn.from_at is 'Covers the ready items with this account, rank and key from this wake_at on';
-comment on column hf.${table}_key_turn.held_by is 'The scope whose limit or circuit breaker has postponed the turn';
-
-create function hf.add_${table}_turns() returns trigger language plpgsql as $$
-declare moment timestamptz := clock_timestamp(); items int;
-begin
-  if tg_level = 'ROW' then ${addTurnSql(table, '(select new.*) as item')};
-    return null;
-  end if;
-  perform from inserted limit 2;
-  get diagnostics items = row_count;
-  if items = 1 then ${addTurnSql(table, 'inserted')};
-  elsif items > 1 then ${addTurnsSql(table, 'inserted')};
-  end if;
-  return null;
-end $$;
-create trigger work_inserted after insert on hf.${table} referencing new table as inserted
-  for each statement execute function hf.add_${table}_turns();
-create trigger work_updated after update on hf.${table}
-  for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
--- Each shard has its own turns. Logical replication, with which a bucket moves, fires only row triggers.
-create trigger work_copied after insert on hf.${table}
-  for each row when (new.status = 'ready') execute function hf.add_${table}_turns();
-alter table hf.${table} enable always trigger work_updated, enable replica trigger work_copied;
 `
 
 const limitsSql = (table: string): string => `
@@ -188,13 +120,4 @@ alter table hf.${table} ${ATTEMPT_COLUMNS};
 ${copy === undefined ? '' : `alter table if exists hf.${copy} ${ATTEMPT_COLUMNS};`}
 comment on column hf.${table}.error_code      is 'How the latest unsuccessful attempt has ended';
 comment on column hf.${table}.attempt_history is 'The first and the latest unsuccessful attempts';
-`
-
-/** The condition of the index of `keyLineIndexSql`. A statement without it cannot be planned with that index. */
-export const USE_KEY_LINE_INDEX = `key <> ''`
-
-/** Returns the migration that orders the turns of each key across accounts (`execution/work/subqueues.ts`). */
-export const keyLineIndexSql = (table: string): string => `
-create index concurrently ${table}_key_line on hf.${table}_key_turn (name, key, turn_at, id)
-  where ${USE_KEY_LINE_INDEX};
 `

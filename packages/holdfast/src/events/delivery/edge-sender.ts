@@ -85,7 +85,7 @@ type Result = EventResult | { readonly kind: 'unknown' | 'crashed'; readonly err
 const allDone = (): Result => ({ kind: 'done' })
 
 /** Returns the `key` on the work queue of the events of a type that have been tried. The others have the type. */
-export const retryKeyOf = (type: string): string => `${type} retry`
+const retryKeyOf = (type: string): string => `${type} retry`
 
 /** Sends the events of one edge through one broker. */
 export class EdgeSender {

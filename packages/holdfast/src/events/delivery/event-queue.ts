@@ -28,7 +28,7 @@ import {
 } from '../../execution/work/index.ts'
 import { reportError } from '../../telemetry/index.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
-import { BATCH_BYTES_MAX, type EdgeSender, retryKeyOf } from './edge-sender.ts'
+import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
 import { Notifier } from './notifier.ts'
 import { SubscriptionSlots } from './subscription-slots.ts'
 
@@ -60,24 +60,18 @@ export class EventQueue {
     this.#worker = new QueueWorker(context, {
       ...WAITING_TABLE,
       channel: CHANNEL,
-      queues: [...this.#slotsByEdge].map(([name, slots]) => {
-        const countSlots = (type?: string): number =>
+      queues: [...this.#slotsByEdge].map(([name, slots]) => ({
+        name,
+        version: 1,
+        overrideTargets: [],
+        concurrency: { perInstance: SLOTS_MAX },
+        // `hf.waiting_event_line` names the lines.
+        lines: slots.types.map((type) => `${name} ${type}`),
+        countSlots: (line) =>
           slots.sender.backoff.isActive() || !mayClaim(name)
             ? 0
-            : Math.min(SLOTS_MAX, slots.count(type))
-        return {
-          name,
-          version: 1,
-          overrideTargets: [],
-          concurrency: { perInstance: SLOTS_MAX },
-          countSlots,
-          subqueues: slots.types.map((type) => ({
-            name: `${name} ${type}`,
-            keys: [type, retryKeyOf(type)],
-            countSlots: () => countSlots(type),
-          })),
-        }
-      }),
+            : Math.min(SLOTS_MAX, slots.count(line.slice(name.length + 1))),
+      })),
       createAttempt: (item) => this.#createAttempt(item),
       // The end of an event can make the next one with its ordering key ready.
       onEnded: ({ name }) => void this.#worker.onReady(name),

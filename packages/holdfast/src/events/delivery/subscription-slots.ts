@@ -8,7 +8,7 @@
  *       backlogs of many would wait for a connection until they time out.
  */
 import type { Clock } from '../../base/world/index.ts'
-import { BATCH_SIZE_MAX } from '../../model/index.ts'
+import { BATCH_SIZE_MAX, producerOf } from '../../model/index.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { ASSUMED_CONCURRENCY, type EdgeSender } from './edge-sender.ts'
 
@@ -26,26 +26,29 @@ const BATCH_GROWTH_MAX = 4
 
 /** The slots of one edge. Its methods identify a subscription by its event type. */
 export class SubscriptionSlots {
-  /** The types with their own slots. A single subscription needs none, and neither does publishing to a broker. */
+  /** The declared types. */
   readonly types: readonly string[]
   readonly sender: EdgeSender
   readonly #clock: Clock
+  /** False for a single subscription, and for publishing to a broker, where no type can hold up another. */
+  readonly #hasSiblings: boolean
   /** The requests in flight, for each type that has any. */
   readonly #requests = new Map<string, Set<{ readonly slowFromMs: number }>>()
   readonly #batchSizes = new Map<string, number>()
 
   constructor(sender: EdgeSender, clock: Clock) {
-    const { source, events } = sender.edge
-    const hasSiblings = events.length > 1 && !sender.isPublishing
-    this.types = hasSiblings ? events.map((name) => `${source}.${name}`) : []
+    const { edge } = sender
+    this.#hasSiblings = edge.events.length > 1 && !sender.isPublishing
+    this.types = edge.events.map((name) => `${producerOf(edge)}.${name}`)
     this.sender = sender
     this.#clock = clock
   }
 
-  /** Returns the slots of one of `types`, or without an argument those that all other types share. */
-  count(type?: string): number {
+  /** Returns the slots of a type, which another release may have declared. */
+  count(type: string): number {
     const { concurrency, instances } = this.sender
-    const own = type === undefined ? concurrency : this.sender.ownConcurrencyOf(type)
+    const isSibling = this.#hasSiblings && this.types.includes(type)
+    const own = isSibling ? this.sender.ownConcurrencyOf(type) : concurrency
     if (own !== undefined) return SLOTS_PER_HANDLER * own * instances
     const busy = [...this.#requests.keys()].filter(
       (each) => this.sender.ownConcurrencyOf(each) === undefined,
@@ -62,7 +65,7 @@ export class SubscriptionSlots {
       const slow = [...(this.#requests.get(type) ?? [])].filter((each) => each.slowFromMs < nowMs)
       return slow.length > 0 && slow.length * SLOTS_PER_HANDLER >= this.count(type)
     }
-    return new Set(this.types.filter(isSlow))
+    return new Set(this.#hasSiblings ? this.types.filter(isSlow) : [])
   }
 
   /** Counts a request as in flight while `work` runs. `work` calls `onSend` with the number of its events. */

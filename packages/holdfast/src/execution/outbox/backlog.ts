@@ -307,8 +307,13 @@ const MEASURE = `
     least(counted.events + waiting.events, $1)::int as events,
     coalesce(extract(epoch from clock_timestamp() - least(oldest.since, waiting.since)) * 1000, 0)::float8
       as "oldestMs",
-    waiting.events > 0 or (select 1 from hf.waiting_event_account_turn where name = edges.edge limit 1) is not null
-      as "isQueued",
+    waiting.events > 0 or (
+      select 1
+      from hf.waiting_event_turn
+      where line > edges.edge
+        and line < edges.edge || '!'
+      limit 1
+    ) is not null as "isQueued",
     array(select event from hf.subscription where edge = edges.edge) as subscribed
   from (select distinct edge from queue) as edges,
     lateral (

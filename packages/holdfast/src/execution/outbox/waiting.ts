@@ -53,6 +53,8 @@ export interface WaitingEvent extends StoredEvent {
 export interface ClaimedEvent extends ClaimedItem {
   readonly event: WaitingEvent
   readonly error: string | null
+  /** When it became ready, as the database's text. */
+  readonly readyAt: string
 }
 
 /**
@@ -70,14 +72,10 @@ const EVENT_JSON = `json_build_object(
   'bytes', ${PAYLOAD_BYTES_SQL},
   'ageMs', extract(epoch from clock_timestamp() - enqueued_at) * 1000)`
 
-/**
- * Describes `hf.waiting_event` to the work queue. A claim never has to block an event, because the statements
- * in this file make only the first event of each key ready (A1).
- */
+/** Describes `hf.waiting_event` to the work queue. */
 export const WAITING_TABLE: WorkTable = {
   table: 'waiting_event',
-  claimedSql: `error, ${EVENT_JSON} as event`,
-  isBlockedSql: 'false',
+  claimedSql: `error, ready_at[ordinality] as "readyAt", ${EVENT_JSON} as event`,
   isNeededSql: 'true',
 }
 

@@ -15,7 +15,7 @@
  *       `PARKED_PER_ACCOUNT_MAX` are parked. An account with a backlog of items that all kill their
  *       process therefore causes a bounded number of crashes.
  */
-import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL, PRIORITY_MAX } from '../../db/index.ts'
+import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL } from '../../db/index.ts'
 
 /** After this many crashes in a row, an item waits for an operator. */
 export const CRASHES_PARKED = 6
@@ -56,18 +56,9 @@ export const selectHeldAccounts = (table: string): string => `
     )`
 
 /**
- * Returns the lowest rank that a worker may start (K3). The rank of an item that has crashed is
- * `-PRIORITY_MAX - crashes`, so this bounds the crashes.
- */
-export function rankMin(mayStartSuspect: boolean): number {
-  return -PRIORITY_MAX - (mayStartSuspect ? CRASHES_PARKED : CRASHES_SUSPECT - 1)
-}
-
-/**
- * Returns how long a running item of this rank keeps other suspects from starting (K3): 0 if it is
+ * Returns how long a running item with this many crashes keeps other suspects from starting (K3): 0 if it is
  * not a suspect, 1 second for a new suspect, and 15 times as long after each further crash.
  */
-export function isolationMs(rank: number): number {
-  const crashes = -PRIORITY_MAX - rank
+export function isolationMs(crashes: number): number {
   return crashes < CRASHES_SUSPECT ? 0 : 1_000 * 15 ** (crashes - CRASHES_SUSPECT)
 }

@@ -5,13 +5,12 @@
  * with `maxAttempts: 1`. Only the worker that sent the claim knows that nothing has started, so it releases the items.
  *
  * Invariant: an item is released only if its `owner` is a claim that has failed in this process. No attempt is ever
- * created for such a claim, and no other claim has the same owner (C1 in `claim.ts`).
+ * created for such a claim, and no other claim has the same owner (`ClaimRequest.owner`).
  */
 import { isHoldfastError } from '../../base/errors/index.ts'
 import { isHeldSql, isOwnedSql, USE_TIMER_INDEX } from '../../db/index.ts'
 import type { ServiceContext } from '../context/index.ts'
-import type { ClaimRequest } from './claim.ts'
-import type { WorkTable } from './kind.ts'
+import type { DeclaredQueue, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
 import { select } from './poll.ts'
 import { RELEASE_COLUMNS, RELEASE_SQL, toReleaseRow } from './transitions.ts'
@@ -37,24 +36,24 @@ const releaseSql = ({ table, wouldWaitSql = 'false' }: WorkTable): string => `
     ))
     and ${isHeldSql()}`
 
+type Kind = WorkTable & { readonly queues: readonly DeclaredQueue[] }
+
 /** The claims of one worker whose outcomes are unknown. */
 export class LostClaims {
   readonly #context: ServiceContext
-  readonly #kind: WorkTable
-  /** By owner. `failedMs` is a monotonic time. */
-  readonly #claims = new Map<string, { readonly name: string; readonly failedMs: number }>()
+  readonly #kind: Kind
+  /** The monotonic time at which each owner's claim has failed. */
+  readonly #claims = new Map<string, number>()
 
-  constructor(context: ServiceContext, kind: WorkTable) {
+  constructor(context: ServiceContext, kind: Kind) {
     this.#context = context
     this.#kind = kind
   }
 
-  /** Remembers the requests of a claim that has thrown `error`, unless it has certainly had no effect. */
-  add(requests: readonly ClaimRequest[], error: unknown): void {
-    if (isHoldfastError(error) && error.effect === 'none') return
-    const failedMs = this.#context.world.clock.monotonicMs()
-    for (const { owner, queue } of requests.slice(0, CLAIMS_MAX - this.#claims.size))
-      this.#claims.set(owner, { name: queue.name, failedMs })
+  /** Remembers a claim that has thrown `error`, unless it has certainly had no effect. */
+  add(owner: string, error: unknown): void {
+    if ((isHoldfastError(error) && error.effect === 'none') || this.#claims.size >= CLAIMS_MAX) return
+    this.#claims.set(owner, this.#context.world.clock.monotonicMs())
   }
 
   /**
@@ -71,10 +70,10 @@ export class LostClaims {
     await select(
       database,
       releaseSql(this.#kind),
-      [...new Set(claims.map(([, { name }]) => name))],
+      this.#kind.queues.map(({ name }) => name),
       claims.map(([owner]) => owner),
       JSON.stringify(toReleaseRow({ status: 'ready' })),
     )
-    for (const [owner, { failedMs }] of claims) if (failedMs < forgetMs) this.#claims.delete(owner)
+    for (const [owner, failedMs] of claims) if (failedMs < forgetMs) this.#claims.delete(owner)
   }
 }

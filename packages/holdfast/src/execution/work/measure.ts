@@ -114,20 +114,28 @@ const oldestNextSql = (table: string): string => `
     -- The first turns of accounts, the first lane of each, and the first item of that lane.
     (
       select *
-      from hf.${table}_account_turn
-      where name = queue
+      from hf.${table}_turn
+      where line >= queue
+        and line < queue || '!'
+        and key = ''
         and ${USE_TURN_ORDER_INDEX}
-      order by turn_at
+      order by line, turn_at
       limit ${LANES_MAX}
     ) as next,
     lateral (
-      select *
-      from hf.${table}_key_turn
-      where (name, account, rank) = (queue, next.account, next.rank)
-        and turn_at >= next.from_at
-        and ${USE_TURN_ORDER_INDEX}
-      order by turn_at
-      limit 1
+      select next.account, next.rank, next.key, next.from_at
+      where not next.has_keys
+      union all
+      (
+        select account, rank, key, from_at
+        from hf.${table}_turn
+        where (line, account, rank, version) = (next.line, next.account, next.rank, next.version)
+          and turn_at >= next.from_at
+          and key <> ''
+          and ${USE_TURN_ORDER_INDEX}
+        order by turn_at
+        limit 1
+      )
     ) as lane,
     lateral ${scanSql(table, 'ready', 1, IN_LANE)} as head`
 

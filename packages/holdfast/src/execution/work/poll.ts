@@ -19,6 +19,7 @@ import {
   isHeldSql,
   isOwnedSql,
   OPTIMIZATION_FENCE,
+  queryAllByIndex,
   queryByIndex,
   sqlTag,
   USE_BREAKER_EXPIRY_INDEX,
@@ -33,9 +34,9 @@ import {
   selectHeldAccounts,
 } from './crashes.ts'
 import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
+import { memoize } from './memoize.ts'
 import { isRenewedSql, purgeRenewalsSql } from './renewals.ts'
 import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
-import { linesSql } from './versions.ts'
 
 /** Bounds the rows that one statement changes for one name. */
 export const BATCH_ROWS = 1_000
@@ -44,7 +45,11 @@ export const BATCH_ROWS = 1_000
  * How far the start of a scan stays behind the clock. A row becomes visible only when it commits,
  * which is after its time was written. A sweep finds the rows that took longer to commit.
  */
-export const COMMIT_MARGIN_SQL = `interval '2 seconds'`
+export const COMMIT_MARGIN_MS = 2_000
+const COMMIT_MARGIN_SQL = `interval '${COMMIT_MARGIN_MS} ms'`
+
+/** Bounds the lines of one queue that a sweep finds. */
+const LINES_MAX = 1_000
 
 /**
  * How often a worker sweeps. Dead index entries make sweeps slow (P2), so the interval grows until
@@ -90,7 +95,8 @@ const versionsOf = (queues: readonly DeclaredQueue[]): number[] =>
 
 /**
  * True for every timer, and for the lease of an item that this worker could run. The crash of a
- * newer item is counted by a worker that declares its version (V1 in `versions.ts`).
+ * newer item is counted by a worker that declares its version. Its timer is not left
+ * to that worker, because every sweep would read it again.
  */
 const MAY_WAKE = `(status <> 'running' or version <= declared_version)`
 
@@ -113,6 +119,35 @@ const timersSql = (table: string, queues: string, condition: string, limit = '1'
     order by wake_at
     limit ${limit}
   ) as timer`
+
+/** Returns a `from` list with the first turn that the worker could use in each line of `queues`. */
+function firstTurnsSql(table: string, queues: string): string {
+  // The name of a line is that of its queue, which a space and more can follow. "!" is the character after the space.
+  const nextLineSql = (condition: string): string => `
+    select line, turn_at
+    from hf.${table}_turn
+    where ${condition}
+      and line < wanted || '!'
+      and key = ''
+      and ${USE_TURN_ORDER_INDEX}
+      and version <= declared_version
+    order by line, turn_at
+    limit 1`
+  return `
+    ${queues},
+    lateral (
+      -- Each step finds the next line with one index lookup.
+      with recursive found as (
+        (${nextLineSql('line >= wanted')})
+        union all
+        select next.*
+        from found, lateral (${nextLineSql('line > found.line')}) as next
+      )
+      select *
+      from found
+      limit ${LINES_MAX}
+    ) as first`
+}
 
 /**
  * Returns a SQL expression for the time at which an idle worker next has work. `bind` adds a
@@ -139,45 +174,19 @@ export function selectNextWork(
       order by expires_at
       limit 1
     ),
-    -- The first turn in any line that the worker reads.
+    -- The first turn.
     (
       select min(turn_at)
-      from
-        ${queues},
-        lateral ${linesSql(table, 'wanted', 'declared_version')} as lines,
-        lateral (
-          select turn_at
-          from hf.${table}_account_turn
-          where name = line
-            and ${USE_TURN_ORDER_INDEX}
-          order by turn_at
-          limit 1
-        ) as first
+      from ${firstTurnsSql(table, queues)}
     )
   )`
 }
 
-/** Returns the version lines of these queues that have turns and that the worker reads. @throws HF_DB_* */
-export async function findVersionLines(
-  database: Database,
-  table: string,
-  queues: readonly DeclaredQueue[],
-): Promise<readonly { readonly name: string; readonly line: string }[]> {
-  const versioned = queues.filter(({ version }) => version > 1)
-  if (versioned.length === 0) return []
-  const text = `
-    select wanted as name, line
-    from
-      ${queuesSql('$1', '$2')},
-      lateral ${linesSql(table, 'wanted', 'declared_version')} as lines
-    where line <> wanted`
-  return select(database, text, namesOf(versioned), versionsOf(versioned))
-}
-
 /** What a poll has done and found. */
 export interface Poll {
-  /** The number of items whose status it has changed. */
-  readonly woken: number
+  /** The number of items whose status it has changed, and their distinct names. */
+  readonly wokenCount: number
+  readonly wokenNames: readonly string[]
   /** Those among them whose leases had expired. */
   readonly expired: readonly ExpiredItem[]
   /**
@@ -190,6 +199,9 @@ export interface Poll {
   /** The time until the next timer, if that is within a second. */
   readonly dueInMs: number | null
   readonly heldAccounts: readonly HeldAccount[]
+  /** The first turn of each line that has any, if it was a sweep. The times are by the database's clock. */
+  readonly firstTurns: readonly { readonly name: string; readonly line: string; readonly firstMs: number }[]
+  readonly nowMs: number
 }
 
 const QUEUES = queuesSql('$1', '$6')
@@ -223,7 +235,7 @@ const isLateLeaseSql = (kind: WorkTable): string => `waiting = 'running'
 
 /**
  * True for a timer or a lease that the next poll still has to reach. The expired lease of a newer
- * item falls behind `timersFromMs`, and so stops counting against the limits (`usage.ts`).
+ * item falls behind `timersFromMs`, and so stops counting against the limits.
  */
 const isOverdueSql = (
   kind: WorkTable,
@@ -233,11 +245,11 @@ const isOverdueSql = (
 const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
 
 /**
- * Wakes the items that are due, and selects a `Poll`. The parameters are those of `PollRequest`:
+ * Wakes the items that are due, and selects most of a `Poll`. The parameters are those of `PollRequest`:
  * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
  * `$4` is `running` and `$5` is `mayTakeOver`.
  */
-const pollSql = (kind: WorkTable, { table } = kind): string => `
+const pollSql = memoize((kind: WorkTable, { table }: WorkTable = kind) => `
   -- Lock the items whose timers or leases have expired.
   with due as materialized (
     select
@@ -268,7 +280,8 @@ const pollSql = (kind: WorkTable, { table } = kind): string => `
 
   -- The scans below still see the items as they were before this statement.
   select
-    (select count(*)::int from woken) as woken,
+    (select count(*)::int from woken) as "wokenCount",
+    (select coalesce(json_agg(distinct name), '[]') from woken) as "wokenNames",
     (
       select coalesce(json_agg(woken order by id), '[]')
       from woken
@@ -282,11 +295,25 @@ const pollSql = (kind: WorkTable, { table } = kind): string => `
     (
       select (extract(epoch from min(wake_at) - now()) * 1000)::float8
       from ${timersSql(table, QUEUES, IS_DUE_SOON)}
-    ) as "dueInMs",
+    ) as "dueInMs"
+  ${sqlTag('job-poll')}`)
+
+/**
+ * Selects the rest of a `Poll`. It is a second statement, so that it sees the crashes and the turns of the first.
+ * `$1` and `$2` are the names and versions of the queues to sweep.
+ */
+const afterPollSql = memoize(({ table }) => `
+  select
     (
       select coalesce(json_agg(held), '[]')
       from (${selectHeldAccounts(table)}) as held
-    ) as "heldAccounts"`
+    ) as "heldAccounts",
+    (
+      select coalesce(json_agg(json_build_object('name', wanted, 'line', line, 'firstMs', ${epochMs('turn_at')})), '[]')
+      from ${firstTurnsSql(table, queuesSql('$1', '$2'))}
+    ) as "firstTurns",
+    ${epochMs('clock_timestamp()')} as "nowMs"
+  ${sqlTag('job-poll')}`)
 
 /** Selects what a poll makes ready. */
 export interface PollRequest {
@@ -318,7 +345,16 @@ export async function poll(
 ): Promise<Poll> {
   const { queues, fromMs, worker, running, mayTakeOver } = request
   const params = [namesOf(queues), fromMs, worker, running, mayTakeOver, versionsOf(queues)]
-  return selectOne(database, pollSql(kind), ...params)
+  const swept = fromMs === -Infinity ? queues : []
+  const results = await queryAllByIndex(
+    database,
+    [
+      { text: pollSql(kind), params, isPlannedOnce: true },
+      { text: afterPollSql(kind), params: [namesOf(swept), versionsOf(swept)], isPlannedOnce: true },
+    ],
+    {},
+  )
+  return Object.assign({}, ...results.map(({ rows }) => rows[0]))
 }
 
 /** Locks and selects a batch of the rows that have expired since `$1`. */

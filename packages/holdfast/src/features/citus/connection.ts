@@ -18,6 +18,7 @@ import {
   runTogether,
   sanitizeSql,
   splitScript,
+  sqlTag,
   type Statement,
 } from '../../db/index.ts'
 import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/index.ts'
@@ -139,7 +140,8 @@ class Rewriter {
 }
 
 function isWrite({ text, isStandalone }: Statement): boolean {
-  return isStandalone !== true && /\b(?:insert|update|delete)\b/.test(text)
+  if (isStandalone === true) return false
+  return /\b(?:insert|update|delete)\b/.test(text) || text.includes(sqlTag('claim'))
 }
 
 /** SET takes no parameters. The result is ASCII, and means the same under every setting and encoding. */

@@ -30,7 +30,7 @@ export const eraseKeysSql = (source: string): string => `
       and (
         exists (select from hf.job_start where scope = erased.scope)
         or exists (select from hf.job_breaker where scope = erased.scope)
-        or exists (select from hf.job_key_turn where (name, account, key) = (erased.name, erased.account, erased.key))
+        or exists (select from hf.job_turn where (line, account, key) = (erased.name, erased.account, erased.key))
       )
   ),
   unused as materialized (
@@ -47,5 +47,5 @@ export const eraseKeysSql = (source: string): string => `
   ),
   starts as (${deleteSql('hf.job_start', `${IS_UNUSED} and ${isHeldSql()}`)}),
   breakers as (${deleteSql('hf.job_breaker', IS_UNUSED)})
-  -- Work that commits later has its own turns (T1 in work/turns.ts).
-  ${deleteSql('hf.job_key_turn', '(name, account, tenant, key) in (select name, account, tenant, key from unused)')}`
+  -- Work that commits later has its own turns (ready-items-are-reachable in claim.sql).
+  ${deleteSql('hf.job_turn', '(line, account, tenant, key) in (select name, account, tenant, key from unused)')}`

@@ -147,16 +147,7 @@ export function updateGroupSql(columns: string, assignments: string, condition: 
     returning ordinality::int as position`
 }
 
-/** The fence `complete` for a group of writes from `toCompletion`. */
-export const COMPLETE_GROUP: string = updateGroupSql(
-  'name text, tenant text, id uuid, owner text, commits int, progress text, result text',
-  `progress = coalesce(given.progress::jsonb, job.progress), ${completeSql('given.result')}`,
-  `${isLeasedSql('given.owner', 'given.commits')}
-    -- A job that wakes its parent would wait for the parent's row.
-    and job.parent->>'wakes' is distinct from 'always'`,
-)
-
-/** Returns the write that completes a job in a group. `result` is JSON. */
+/** Returns the argument of `hf.job_complete` for one job. `result` is JSON. */
 export function toCompletion(lease: JobLease, result: string | null): string {
   const { name, tenant, id, owner, commits, progress } = lease
   return JSON.stringify({ name, tenant, id, owner, commits, progress, result })

@@ -13,7 +13,6 @@ import {
   setStatusSql,
 } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
-import { JOB_TABLE } from './worker.ts'
 
 /** For each table of work, the query that selects a row if an item is parked. */
 export const PARKED_WORK: readonly { readonly table: string; readonly query: string }[] = [
@@ -122,7 +121,7 @@ export const JOB_DUE_WORK: DueWork = {
         and (status <> 'ready'
           or rate_end is not null
           or not exists (select from running where running.name = job.name or job.crashes > 1))
-        and (status <> 'blocked' or not (select ${JOB_TABLE.isBlockedSql} from (select job.*) as item))`
+        and (status <> 'blocked' or not hf.job_is_blocked(job))`
   },
 }
 

@@ -1,15 +1,16 @@
 /**
  * The tables in which jobs are stored.
  */
+import { readFileSync } from 'node:fs'
 import {
   attemptColumnsSql,
   BUCKET_COLUMN,
   type Migration,
+  queueSql,
   WORK_COLUMNS,
   workTablesSql,
 } from '../../db/index.ts'
 import { CRASHES_PARKED, NOT_HELD_SQLSTATE } from '../../execution/work/index.ts'
-import { ENQUEUE_FUNCTIONS } from './enqueue-sql.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -161,6 +162,17 @@ comment on column hf.job_worker.versions is 'The version of the input for each n
 comment on column hf.job_worker.seen_at  is 'Last heartbeat of one of the workers';
 `
 
+const DECLARATIONS = `
+create table hf.job_declaration (
+  name          text collate "C" primary key,
+  retention_ms  float8 not null,
+  on_duplicate  text not null,
+  has_principal boolean not null,
+  is_sharded    boolean not null
+);
+comment on table hf.job_declaration is 'Each job as the process that started last declares it. enqueue reads it';
+`
+
 const RENEWALS = `
 create table hf.job_renewal (
   id         uuid not null,
@@ -248,16 +260,22 @@ alter table hf.job_worker add column limits jsonb;
 comment on column hf.job_worker.limits is 'The limits of each name, with which operators are told why a job waits';
 `
 
+const QUEUE = queueSql('job')
+const FUNCTIONS = readFileSync(new URL('./functions.sql', import.meta.url), 'utf8')
+
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
-  { number: 1, name: 'jobs', sql: INITIAL },
+  { number: 1, name: 'jobs', sql: INITIAL, releasedChecksum: '3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe' },
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
   { number: 3, name: 'workers', sql: WORKERS },
-  { number: 4, name: 'enqueue', sql: ENQUEUE_FUNCTIONS },
+  { number: 4, name: 'enqueue', sql: DECLARATIONS, releasedChecksum: '93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213' },
   { number: 5, name: 'renewals', sql: RENEWALS },
   { number: 6, name: 'creation_order', sql: CREATION_ORDER },
   { number: 7, name: 'dismissals', sql: DISMISSALS },
   { number: 8, name: 'statistics', sql: STATISTICS },
   { number: 9, name: 'worker_limits', sql: WORKER_LIMITS },
   { number: 10, name: 'errors', sql: ERRORS },
+  { number: 11, name: 'turns_needs_11', sql: QUEUE.turns },
+  { number: 12, name: 'functions', sql: FUNCTIONS + QUEUE.claim },
+  { number: 13, name: 'backfill', sql: QUEUE.backfill },
 ]

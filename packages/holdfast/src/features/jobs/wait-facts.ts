@@ -120,8 +120,10 @@ export async function readWaitReasons(
   if (stored === undefined) return []
   const workers: WorkerFacts[] = []
   for (const worker of stored.workers) {
-    const usage = await readScopeUsage(database, 'job', { name, ...worker.limits }, stored.scope)
-    workers.push({ ...worker, ...usage })
+    const { starts, startsPerKey, perMs } = worker.limits ?? {}
+    const queue = await readScopeUsage(database, 'job', name, { max: starts, perMs })
+    const key = await readScopeUsage(database, 'job', stored.scope, { max: startsPerKey, perMs })
+    workers.push({ ...worker, queue, key })
   }
   const targets = new Set(workers.flatMap(({ limits }) => limits?.targets ?? []))
   targets.add(storedTargetOf(call.service.name, name))

@@ -8,7 +8,7 @@
  *   Y3. What only a worker's memory holds, such as its rate under an override, is never stated as the cause.
  *   Y4. No text contains a key, an error message or any other payload.
  */
-import { ABANDONED_MS, accountPart, type ScopeUsage } from '../../execution/work/index.ts'
+import { ABANDONED_MS, hasAccountRoom, type ScopeUsage } from '../../execution/work/index.ts'
 import { NO_EXPIRY_MS } from '../../host/index.ts'
 import { describeLimits, type OperatorOverride } from '../../policy/index.ts'
 import type { StoredLimits } from './stored-limits.ts'
@@ -125,7 +125,7 @@ function findPauses({ overrides, isRun, wakeAtMs }: WaitFacts): WaitReason[] {
 function findOverrideLimits(facts: WaitFacts): WaitReason[] {
   return facts.overrides
     .filter(({ tenant, limits }) =>
-      fillsEach(facts, tenant ? 'account' : 'all', limits.concurrency),
+      holdsInEach(facts, (each) => each[tenant ? 'account' : 'all'] >= (limits.concurrency ?? Infinity)),
     )
     .map((each) => toOverrideReason('limit', each, `limited to ${describeLimits(each)}`))
 }
@@ -222,12 +222,13 @@ function findLimits(facts: WaitFacts, { limits, queue, key }: WorkerFacts): Wait
     add(`The rate of ${rate(startsPerKey, key.perMs)}${scope} is used up.`, key.freeAtMs)
   if (countRunning(facts, 'key') >= runningPerKey)
     add(`The \`concurrency.maxPerKey\` of ${runningPerKey}${scope} is in use.`)
+  const isCapped = (own: number, free: number): boolean => account !== '' && !hasAccountRoom(own, free)
   if (countRunning(facts, 'all') >= running) add(`The \`concurrency.max\` of ${running} is in use.`)
-  else if (countRunning(facts, 'account') >= accountPart(account, running))
+  else if (isCapped(countRunning(facts, 'account'), running - countRunning(facts, 'all')))
     add(`The account ${account} uses its whole share of the \`concurrency.max\` of ${running}.`)
   const perInstance = `the \`concurrency.perInstance\` of ${slots}`
-  if (fillsEach(facts, 'all', slots)) add(`Each worker has reached ${perInstance}.`)
-  else if (fillsEach(facts, 'account', accountPart(account, slots)))
+  if (holdsInEach(facts, (each) => each.all >= slots)) add(`Each worker has reached ${perInstance}.`)
+  else if (holdsInEach(facts, (each) => isCapped(each.account, slots - each.all)))
     add(`The account ${account} uses its whole share of ${perInstance}.`)
   return reasons
 }
@@ -256,10 +257,6 @@ function countRunning({ running }: WaitFacts, field: keyof RunningCounts): numbe
 }
 
 /** True if a limit per instance is reached in each live process. */
-function fillsEach(
-  { running, processes }: WaitFacts,
-  field: keyof RunningCounts,
-  max = Infinity,
-): boolean {
-  return running.length >= Math.max(1, processes) && running.every((each) => each[field] >= max)
+function holdsInEach({ running, processes }: WaitFacts, isReached: (counts: RunningCounts) => boolean): boolean {
+  return running.length >= Math.max(1, processes) && running.every(isReached)
 }

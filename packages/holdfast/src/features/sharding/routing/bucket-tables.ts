@@ -52,7 +52,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'restore',
   'shard_bucket',
   'shard_identity',
-  ...['account_turn', 'breaker', 'key_turn', 'rate', 'start'].map(
+  ...['breaker', 'rate', 'start', 'turn'].map(
     (each) => `waiting_event_${each}`,
   ),
   // These describe the whole service.

@@ -1,0 +1,801 @@
+-- How a worker claims items. `docs/design/work-queue.md` defines the terms and has an example. Read this file from
+-- its last function upward: a claim serves lines, a line serves accounts, and an account serves its keys.
+--
+-- KIND stands for the table of one kind of work, such as "job". Each kind supplies these functions:
+--   hf.KIND_line(name, key)        Returns the line of an item.
+--   hf.KIND_is_blocked(item)       True while an item has to wait for another one.
+--   hf.KIND_complete(completions)  Completes items. Only a kind that sends completions with its claims needs it.
+--
+-- Invariants:
+--   ready-items-are-reachable: The lane of each ready item has a turn whose from_at is at most the item's wake_at. If
+--     that is the turn of a key, its account has a turn whose from_at is at most its turn_at. A claim that deletes
+--     turns adds one for what remains. An item that commits later has its own turns, which that claim has not seen.
+--   first-turn-counts: The place of an account or a key is that of its first turn. Further turns give it nothing.
+--   scans-have-lower-bounds: Every scan begins at a from_at or at the worker's cursor. It therefore skips the index
+--     entries of finished work, which vacuum cannot remove while a long transaction has an old snapshot.
+--   claims-skip-locks: A claim waits for no row. It prefers turns that no other claim has locked, and then also takes
+--     items through the locked ones. So a slow commit does not make the workers of one lane wait for each other.
+--   limits-are-counted-under-a-lock: The claims of a name with shared limits hold an advisory lock. A claim waits for
+--     that lock only if it serves a single line, so claims cannot deadlock or hold up other lines.
+--   lanes-are-served-once: A claim visits each account and each key once, so it never chooses an item twice.
+--   claims-commit-with-completions: A claim is one ordinary transaction. Nothing that it writes is visible before it
+--     is durable.
+--
+-- Source: hierarchical round robin (Kalmanek, Kanakia and Keshav, GLOBECOM 1990). The cap of an account is a dynamic
+-- threshold (Choudhury and Hahne, IEEE/ACM Transactions on Networking, 1998).
+
+-- An account's ready items start in ascending order of this. It must match the index of ready items.
+create or replace function hf.rank_of(crashes int, priority int) returns int immutable
+return case when crashes > 0 then -100 - crashes else -priority end;
+
+-- Names what a limit per key counts: a tenant's key, or else an account.
+create or replace function hf.scope_of(name text, account text, tenant text, key text) returns text stable
+return array_to_json(array[name, case key when '' then account else tenant end, key])::text;
+
+-- Returns how many more slots an account may get. It may have three quarters of those that the others are not using,
+-- and always one. The items without an account may have all.
+create or replace function hf.account_room(account text, running int, free int) returns int immutable
+return case
+  when account = '' or free is null then free
+  else least(free, greatest((3 * free - running) / 4, (running = 0)::int))
+end;
+
+
+-- Gives turns to items that have become ready. It only inserts, so transactions that enqueue never wait for each other.
+create or replace function hf.KIND_add_turns() returns trigger
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  moment timestamptz := clock_timestamp();
+  turn hf.KIND_turn;
+  is_single boolean := true;
+begin
+  if tg_level = 'ROW' then
+    turn := row(null, moment, new.wake_at, hf.rank_of(new.crashes, new.priority), new.version, false,
+      hf.KIND_line(new.name, new.key), new.account, new.tenant, new.key, null);
+  else
+    select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(name, key), account, tenant, key,
+      not exists (select from inserted offset 1)
+    into turn.from_at, turn.rank, turn.version, turn.line, turn.account, turn.tenant, turn.key, is_single
+    from inserted
+    where status = 'ready'
+    limit 1;
+  end if;
+
+  -- For a single item, setting up the aggregates would take longer than the inserts.
+  if is_single then
+    insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+    values (moment, turn.from_at, turn.rank, turn.version, false, turn.line, turn.account,
+      case when turn.key <> '' then turn.tenant else '' end, turn.key);
+    if turn.key <> '' then
+      insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+      values (moment, moment, turn.rank, turn.version, true, turn.line, turn.account, '', '');
+    end if;
+  elsif found then
+    with lane as materialized (
+      select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version, hf.KIND_line(name, key) as line,
+        account, case when key <> '' then tenant else '' end as tenant, key
+      from inserted
+      where status = 'ready'
+      group by 2, 3, 4, 5, 6, 7
+    )
+    insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+    select moment, case when has_keys then moment else first_at end, rank, version, has_keys, line, account, tenant, key
+    from (
+      select first_at, rank, version, false as has_keys, line, account, tenant, key
+      from lane
+      union all
+      select min(first_at), rank, version, true, line, account, '', ''
+      from lane
+      where key <> ''
+      group by rank, version, line, account
+    ) as added
+    order by first_at;
+  end if;
+  return null;
+end $$;
+
+create or replace trigger work_inserted after insert on hf.KIND referencing new table as inserted
+  for each statement execute function hf.KIND_add_turns();
+create or replace trigger work_updated after update on hf.KIND
+  for each row when (new.status = 'ready') execute function hf.KIND_add_turns();
+-- Each shard has its own turns. Logical replication, with which a bucket moves, fires only row triggers.
+create or replace trigger work_copied after insert on hf.KIND
+  for each row when (new.status = 'ready') execute function hf.KIND_add_turns();
+alter table hf.KIND enable always trigger work_updated, enable replica trigger work_copied;
+
+
+drop type if exists hf.KIND_request, hf.KIND_progress cascade;
+
+-- What a worker asks for one line. A limit that is null does not apply.
+create type hf.KIND_request as (
+  line text collate "C",
+  name text collate "C",
+  version int,          -- Items of a newer version are left to other workers.
+  from_ms float8,       -- The worker's cursor in the line, in milliseconds since the Unix epoch.
+  slots int,            -- The most items to take.
+  free int,             -- The free slots that the line could use, of which each account may get a part.
+  running jsonb,        -- For each account, how many of its items the worker runs.
+  room jsonb,           -- For each account with an override, how many more may start.
+  crashing text[],      -- The accounts of which only suspects may start.
+  is_shared boolean,    -- True if any of the following limits is set.
+  max int,
+  max_per_key int,
+  rate_max int,
+  rate_max_per_key int,
+  rate_per_ms float8,
+  breaker_failures int,
+  breaker_cooldown_ms float8,
+  leases_from_ms float8, -- No running item's lease ends before this time.
+  ended json            -- The keys whose items have ended on the worker. See KIND_record_ends.
+);
+
+-- What a claim has done so far. The fields from "moment" on belong to the current line.
+create type hf.KIND_progress as (
+  owner text,
+  lease_ms float8,
+  chosen tid[],           -- The addresses of the items to lease, which are locked.
+  ready_at timestamptz[], -- When each of them became ready.
+  may_start_suspect boolean,
+  moment timestamptz,     -- The turns up to this time are due.
+  scopes text[],          -- Under shared limits, the scope of each item that is chosen or that runs on any worker.
+  turns_left int,         -- Bounds the time of a claim. Reading a turn uses one, and visiting its account or key ten.
+  has_more boolean,       -- True if another claim could take more at once.
+  has_suspects boolean,   -- True if a suspect had to wait.
+  overridden text[]       -- The accounts of "request.room" that had a turn.
+);
+
+
+-- Returns the rate of a scope, its recent starts, and when the first of those stops counting. It is a sliding window
+-- log, because a token bucket would admit twice its size in one window. The application's own rate replaces the
+-- declared one.
+create or replace function hf.KIND_rate_usage(
+  wanted text, declared_max int, declared_ms float8,
+  out max int, out per_ms float8, out starts int, out free_at timestamptz
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  moment timestamptz := clock_timestamp();
+begin
+  select coalesce(min(rate.max), declared_max), coalesce(min(rate.per_ms), declared_ms)
+  into max, per_ms
+  from hf.KIND_rate as rate
+  where scope = wanted;
+
+  -- An unconfirmed start has a later expiry, but can be confirmed at any moment.
+  select coalesce(sum(count), 0), min(least(expires_at, moment + window_ms * interval '1 ms') - excess)
+  into starts, free_at
+  from hf.KIND_start,
+    -- The part of the window that no longer applies, because the period has been shortened.
+    lateral (select greatest(0, window_ms - per_ms - 1000) * interval '1 ms' as excess) as shortened
+  where scope = wanted
+    and expires_at > moment
+    and expires_at - excess > moment;
+end $$;
+
+-- Counts starts against a rate. Their functions can be called at any time during the lease, so they last for a lease
+-- and a window, until the worker confirms them. Requests take different times to reach a provider, so the window is a
+-- tenth longer than the period, but at most a second.
+create or replace function hf.KIND_count_starts(
+  claim hf.KIND_progress, scope text, per_ms float8, buckets int[], first_position int
+) returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  window_ms float8 := per_ms + least(per_ms / 10, 1000);
+begin
+  insert into hf.KIND_start (owner, position, scope, count, bucket, window_ms, expires_at)
+  select claim.owner, first_position + row_number() over (order by bucket), scope, count(*), bucket, window_ms,
+    clock_timestamp() + (window_ms + claim.lease_ms) * interval '1 ms'
+  from unnest(buckets) as bucket
+  group by bucket;
+end $$;
+
+-- Returns how many more items of a scope may start, or null if nothing limits them. If none may, it also returns when
+-- to look again.
+create or replace function hf.KIND_key_room(
+  claim hf.KIND_progress, request hf.KIND_request, wanted text,
+  out room int, out held_until timestamptz, out is_open boolean, out per_ms float8
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  rate record;
+begin
+  if request.breaker_failures is not null then
+    select true, retry_at
+    into is_open, held_until
+    from hf.KIND_breaker
+    where scope = wanted
+      and failures >= request.breaker_failures is true;
+  end if;
+
+  room := case when is_open then 1 else request.max_per_key end - cardinality(array_positions(claim.scopes, wanted));
+  if room <= 0 then
+    -- The end of an item wakes its key, so this matters only if that is lost. The time is rounded, so that all lanes
+    -- of a key become due together, and their priorities decide.
+    held_until := greatest(held_until, date_trunc('second', claim.moment) + interval '2 seconds');
+  end if;
+
+  if request.rate_max_per_key is not null then
+    rate := hf.KIND_rate_usage(wanted, request.rate_max_per_key, request.rate_per_ms);
+    per_ms := rate.per_ms;
+    room := least(room, rate.max - rate.starts);
+    if rate.starts >= rate.max then
+      held_until := greatest(held_until, rate.free_at + interval '1 ms');
+    end if;
+  end if;
+
+  if held_until > claim.moment then
+    room := 0;
+    -- A deploy can change the limits, so a key is looked at every minute.
+    held_until := least(held_until, claim.moment + interval '1 minute');
+  else
+    held_until := null;
+  end if;
+end $$;
+
+-- Gives the lanes that these scopes hold back a turn in the present. It only inserts, so the application's
+-- transactions can call it too.
+create or replace function hf.KIND_wake_keys(scopes text[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  moment timestamptz := clock_timestamp();
+begin
+  with held as materialized (
+    -- Many users can wait for one key, and the first few are enough.
+    select first.*
+    from unnest(scopes) as scope,
+      lateral (
+        select *
+        from hf.KIND_turn
+        where held_by = scope
+          and turn_at > moment
+        order by rank, turn_at
+        limit 16
+      ) as first
+  )
+  insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+  select *
+  from (
+    select moment, from_at, rank, version, false, line, account, tenant, key
+    from held
+    union all
+    select moment, moment, rank, version, true, line, account, '', ''
+    from held
+    where key <> ''
+  ) as added
+  -- The hash shuffles the accounts, so that the same one does not always get a key that several share.
+  order by hashtext(account || extract(epoch from moment));
+end $$;
+
+-- Updates the circuit breakers of the keys whose items have ended, and wakes those keys. Each element of
+-- "request.ended" has a scope, whether an attempt has succeeded, and the failures after the last success.
+create or replace function hf.KIND_record_ends(request hf.KIND_request) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  cooled_at timestamptz := clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms';
+begin
+  if request.breaker_failures is not null then
+    delete from hf.KIND_breaker
+    where scope = any(array(
+      select scope
+      from json_to_recordset(request.ended) as ended(scope text, has_succeeded boolean)
+      where has_succeeded
+    ));
+
+    insert into hf.KIND_breaker as breaker (scope, failures, retry_at, expires_at)
+    select scope, failures, cooled_at, cooled_at + interval '1 day'
+    from json_to_recordset(request.ended) as ended(scope text, failures int)
+    where failures > 0
+    on conflict (scope) do update
+    set failures = breaker.failures + excluded.failures,
+      retry_at = excluded.retry_at,
+      expires_at = excluded.expires_at;
+  end if;
+  perform hf.KIND_wake_keys(array(select scope from json_to_recordset(request.ended) as ended(scope text)));
+end $$;
+
+
+-- Chooses the oldest items of one lane, up to "share" and within the limits of its key. If this claim has deleted a
+-- turn of the lane, "turn.id" is set, and the lane gets a new turn if any items remain.
+create or replace function hf.KIND_take_items(
+  inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  key_scope text;
+  room int;
+  held_until timestamptz;
+  is_open boolean;
+  per_ms float8;
+  addresses tid[];
+  ready_at timestamptz[];
+  buckets int[];
+  blocked tid[];
+  taken int;
+begin
+  if request.is_shared then
+    key_scope := hf.scope_of(request.name, turn.account, turn.tenant, turn.key);
+    select * into room, held_until, is_open, per_ms from hf.KIND_key_room(claim, request, key_scope);
+  end if;
+
+  select
+    coalesce(array_agg(ctid) filter (where not is_blocked), '{}'),
+    array_agg(wake_at) filter (where not is_blocked),
+    array_agg(bucket) filter (where not is_blocked),
+    array_agg(ctid) filter (where is_blocked),
+    count(*)
+  into addresses, ready_at, buckets, blocked, taken
+  from (
+    select ctid, wake_at, bucket, hf.KIND_is_blocked(item) as is_blocked
+    from hf.KIND as item
+    where status = 'ready'
+      and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
+      and wake_at >= turn.from_at
+      and version = turn.version
+      and (turn.key = '' or tenant = turn.tenant)
+      -- A shard takes only the items of its own buckets, and keeps those from moving until the commit.
+      and case
+        when bucket < 0 then true
+        when (select state from hf.shard_bucket where bucket = item.bucket) = 'owned' then hf.try_hold_bucket(bucket)
+      end
+    order by wake_at, id
+    limit least(share, room)
+    for no key update skip locked
+  ) as oldest;
+
+  claim.chosen := claim.chosen || addresses;
+  claim.ready_at := claim.ready_at || ready_at;
+
+  if blocked is not null then
+    -- The item that blocks one does not wake it, so no wakeup can be lost. A poll makes it ready after a tenth of its age.
+    update hf.KIND
+    set status = 'blocked',
+      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
+    where ctid = any(blocked);
+  end if;
+
+  if request.is_shared and buckets is not null then
+    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
+    if per_ms is not null then
+      perform hf.KIND_count_starts(claim, key_scope, per_ms, buckets, cardinality(claim.chosen) - cardinality(addresses));
+    end if;
+    if is_open then
+      -- The attempt uses up the cooldown, however it ends.
+      update hf.KIND_breaker
+      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
+      where scope = key_scope;
+    end if;
+    if cardinality(addresses) = room then
+      held_until := (hf.KIND_key_room(claim, request, key_scope)).held_until;
+    end if;
+  end if;
+  claim.has_more := claim.has_more or held_until is null and (taken = share or blocked is not null);
+
+  if turn.id is null then
+    return;
+  end if;
+  insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key, held_by)
+  select
+    case
+      -- Several accounts can wait for one key, and the hash keeps the same one from always being first.
+      when held_until is not null then held_until + (hashtext(turn.account || held_until) & 1023) * interval '1 us'
+      when taken > 0 or share = 0 then clock_timestamp()
+      -- The item is locked, usually by another claim. If it stays locked, or is on another shard, the wait is longer.
+      when id::text is distinct from turn.held_by then clock_timestamp() + interval '20 ms'
+      else clock_timestamp() + interval '1 second'
+    end,
+    wake_at, turn.rank, turn.version, false, turn.line, turn.account, turn.tenant, turn.key,
+    case
+      when held_until is not null then key_scope
+      -- Naming a skipped item lets the transactions that keep locking it give way.
+      when taken < least(share, room) or wake_at < ready_at[cardinality(ready_at)] then id::text
+    end
+  from hf.KIND
+  where status = 'ready'
+    and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
+    and wake_at >= turn.from_at
+    and version = turn.version
+    and (turn.key = '' or tenant = turn.tenant)
+    and ctid <> all(addresses)
+  order by wake_at
+  limit 1;
+end $$;
+
+-- Removes all turns of the accounts or keys that have the turns in "head". It returns one merged turn for each rank
+-- and version of each, in the order in which to serve them. A merged turn has no ID if other claims have locked all
+-- its rows. Those claims then give it its next turn.
+create or replace function hf.KIND_pop_turns(
+  head hf.KIND_turn[], declared_version int, inout turns_left int, out merged hf.KIND_turn[], out accounts int
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  with first as materialized (
+    -- The first turn of each account or key.
+    select distinct on (account, key) *
+    from unnest(head)
+    order by account, key, turn_at, id
+  ),
+  own as materialized (
+    -- All ranks of an account move together, so that it gains nothing by using several priorities.
+    select first.turn_at as place_at, first.id as place_id, later.*
+    from first,
+      lateral (
+        select ctid as address, *
+        from hf.KIND_turn
+        where (line, account, key) = (first.line, first.account, first.key)
+          and turn_at >= first.turn_at
+          and case key when '' then version <= declared_version else (rank, version) = (first.rank, first.version) end
+        order by turn_at
+        offset 0 -- This keeps the subquery one index scan for each row, instead of a join.
+      ) as later
+    limit cardinality(head) + greatest(0, turns_left)
+  ),
+  deleted as (
+    delete from hf.KIND_turn
+    where ctid = any(array(
+      select ctid
+      from hf.KIND_turn
+      where ctid = any(array(select address from own))
+      for update skip locked
+    ))
+    returning id
+  )
+  select array_agg(turn order by place_at, place_id, (turn).rank, (turn).from_at),
+    count(distinct (turn).account),
+    turns_left - coalesce(sum(turns + 10), 0)
+  into merged, accounts, turns_left
+  from (
+    select place_at, place_id, count(*) as turns,
+      row(
+        min(id) filter (where id in (select id from deleted)),
+        place_at, min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by)
+      )::hf.KIND_turn as turn
+    from own
+    group by place_at, place_id, rank, version, has_keys, line, account, tenant, key
+  ) as grouped;
+end $$;
+
+-- Divides "share" among the first keys of an account that have one rank and version. If "turn.id" is set, the account
+-- gets a new turn if any of those keys remain.
+create or replace function hf.KIND_take_keys(
+  inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  goal int := cardinality(claim.chosen) + share;
+  wanted int := share;
+  visited text[] := '{}';
+  head hf.KIND_turn[];
+  popped record;
+  lane hf.KIND_turn;
+  keys_left int;
+begin
+  -- Keys can be held back or have few items, so one batch of them may not fill the share.
+  while wanted > 0 loop
+    head := array(
+      select due
+      from hf.KIND_turn as due
+      where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
+        and key <> '' and id > 0
+        and turn_at between turn.from_at and claim.moment
+        and key <> all(visited)
+      order by turn_at, id
+      limit wanted
+      for update skip locked
+    );
+    if cardinality(head) < wanted then
+      -- The same scan now includes the turns that other claims have locked (claims-skip-locks).
+      head := head || array(
+        select due
+        from hf.KIND_turn as due
+        where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
+          and key <> '' and id > 0
+          and turn_at between turn.from_at and claim.moment
+          and key <> all(visited)
+          and id <> all(array(select id from unnest(head)))
+        order by turn_at, id
+        limit wanted - cardinality(head)
+      );
+    end if;
+    exit when cardinality(head) = 0;
+
+    popped := hf.KIND_pop_turns(head, request.version, claim.turns_left);
+    claim.turns_left := popped.turns_left;
+    keys_left := cardinality(popped.merged);
+    foreach lane in array coalesce(popped.merged, '{}') loop
+      visited := visited || lane.key;
+      claim := hf.KIND_take_items(claim, request, lane, ceil((goal - cardinality(claim.chosen))::float8 / keys_left)::int);
+      keys_left := keys_left - 1;
+    end loop;
+
+    if claim.turns_left <= 0 or cardinality(claim.chosen) = goal then
+      claim.has_more := true;
+      exit;
+    end if;
+    exit when cardinality(head) < wanted;
+    wanted := goal - cardinality(claim.chosen);
+  end loop;
+
+  if turn.id is null then
+    return;
+  end if;
+  insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+  select greatest(turn_at, clock_timestamp()), turn_at, rank, version, true, line, account, '', ''
+  from hf.KIND_turn
+  where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
+    and key <> '' and id > 0
+    and turn_at >= turn.from_at
+  order by turn_at, id
+  limit 1;
+end $$;
+
+-- Gives up to "share" slots to one account, whose merged turns are in the order of their ranks.
+create or replace function hf.KIND_take_ranks(
+  inout claim hf.KIND_progress, request hf.KIND_request, turns hf.KIND_turn[], share int, is_paused boolean
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  goal int := cardinality(claim.chosen) + share;
+  before int;
+  is_suspect boolean;
+  turn hf.KIND_turn;
+begin
+  claim.has_more := false;
+  foreach turn in array turns loop
+    before := cardinality(claim.chosen);
+    -- An item that has crashed twice in a row is a suspect. A worker starts those one at a time.
+    is_suspect := turn.rank <= hf.rank_of(2, 0);
+    share := case
+      when claim.has_more then 0 -- An earlier rank still has items that could start.
+      when is_suspect then least(goal - before, claim.may_start_suspect::int)
+      when turn.account = any(request.crashing) then 0
+      else goal - before
+    end;
+    claim.has_suspects := claim.has_suspects or is_suspect and not claim.may_start_suspect;
+
+    if share > 0 and turn.has_keys then
+      claim := hf.KIND_take_keys(claim, request, turn, share);
+    elsif share > 0 then
+      claim := hf.KIND_take_items(claim, request, turn, share);
+    elsif turn.id is not null then
+      -- The turn of a paused account is postponed, so that claims do not keep reading it.
+      insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
+      values (clock_timestamp() + is_paused::int * interval '1 second', turn.from_at, turn.rank, turn.version,
+        turn.has_keys, turn.line, turn.account, '', '');
+    end if;
+
+    if is_suspect and cardinality(claim.chosen) > before then
+      claim.may_start_suspect := false;
+      claim.has_more := false;
+    end if;
+  end loop;
+end $$;
+
+-- Divides "share" among the first accounts of a line. "shared_room" is what remains of "request.max", and
+-- "shared_accounts" has the account of each item that counts against it.
+create or replace function hf.KIND_take_accounts(
+  inout claim hf.KIND_progress, request hf.KIND_request, share int, shared_room int, shared_accounts text[]
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  first int := cardinality(claim.chosen);
+  wanted int := share;
+  visited text[] := '{}';
+  head hf.KIND_turn[];
+  popped record;
+  turn hf.KIND_turn;
+  turns hf.KIND_turn[] := '{}';
+  accounts_left int;
+  taken int := 0;
+  running int;
+  room int;
+  has_more boolean := false;
+begin
+  while wanted > 0 loop
+    head := array(
+      select due
+      from hf.KIND_turn as due
+      where line = request.line
+        and key = '' and id > 0
+        and turn_at between to_timestamp(request.from_ms / 1000) and claim.moment
+        and version <= request.version
+        and account <> all(visited)
+      order by turn_at, id
+      limit wanted
+      for update skip locked
+    );
+    if cardinality(head) < wanted then
+      -- The same scan now includes the turns that other claims have locked (claims-skip-locks).
+      head := head || array(
+        select due
+        from hf.KIND_turn as due
+        where line = request.line
+          and key = '' and id > 0
+          and turn_at between to_timestamp(request.from_ms / 1000) and claim.moment
+          and version <= request.version
+          and account <> all(visited)
+          and id <> all(array(select id from unnest(head)))
+        order by turn_at, id
+        limit wanted - cardinality(head)
+      );
+    end if;
+    exit when cardinality(head) = 0;
+
+    popped := hf.KIND_pop_turns(head, request.version, claim.turns_left);
+    claim.turns_left := popped.turns_left;
+    accounts_left := popped.accounts;
+    for position in 1 .. coalesce(cardinality(popped.merged), 0) loop
+      -- Collect the turns of one account.
+      turn := popped.merged[position];
+      turns := turns || turn;
+      continue when (popped.merged[position + 1]).account = turn.account;
+
+      running := coalesce((request.running ->> turn.account)::int, 0);
+      room := least(
+        hf.account_room(turn.account, running, request.free - taken),
+        hf.account_room(turn.account, cardinality(array_positions(shared_accounts, turn.account)), shared_room - taken),
+        (request.room ->> turn.account)::int
+      );
+      if request.room ? turn.account then
+        claim.overridden := claim.overridden || turn.account;
+      end if;
+      claim := hf.KIND_take_ranks(claim, request, turns, least(room, ceil((share - taken)::float8 / accounts_left)::int),
+        running = 0 and (room = 0 or turn.account = any(request.crashing) is true));
+
+      has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
+      taken := cardinality(claim.chosen) - first;
+      visited := visited || turn.account;
+      accounts_left := accounts_left - 1;
+      turns := '{}';
+    end loop;
+
+    exit when claim.turns_left <= 0 or cardinality(head) < wanted;
+    wanted := share - taken;
+  end loop;
+  claim.has_more := has_more or claim.turns_left <= 0 or taken = share;
+end $$;
+
+-- Takes up to "share" items from one line, within the limits of its name. It sets "paused_until" if "request.rate_max"
+-- is used up.
+create or replace function hf.KIND_take_line(
+  inout claim hf.KIND_progress, request hf.KIND_request, share int, out paused_until timestamptz
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  first int := cardinality(claim.chosen);
+  shared_accounts text[];
+  shared_room int;
+  rate record;
+  room int;
+  taken int;
+begin
+  if request.ended is not null then
+    perform hf.KIND_record_ends(request);
+  end if;
+  claim.moment := clock_timestamp();
+  claim.scopes := '{}';
+  claim.turns_left := 10000;
+  claim.has_suspects := false;
+  claim.overridden := '{}';
+
+  if coalesce(request.max, request.max_per_key, request.breaker_failures) is not null then
+    -- An item whose bucket is still being copied here uses the other shard's part of "max". It does count for its
+    -- key, because the bucket can open at any time.
+    select coalesce(array_agg(hf.scope_of(name, account, tenant, key)), '{}'),
+      coalesce(array_agg(account) filter (where state is distinct from 'incoming'), '{}')
+    into claim.scopes, shared_accounts
+    from (
+      select name, account, tenant, key, (select state from hf.shard_bucket where bucket = item.bucket)
+      from hf.KIND as item
+      where status = 'running'
+        and name = request.name
+        and wake_at >= to_timestamp(request.leases_from_ms / 1000)
+      order by wake_at
+    ) as running;
+    shared_room := request.max - cardinality(shared_accounts);
+    room := shared_room;
+  end if;
+  if request.rate_max is not null then
+    rate := hf.KIND_rate_usage(request.name, request.rate_max, request.rate_per_ms);
+    room := least(room, rate.max - rate.starts);
+    if rate.starts >= rate.max then
+      paused_until := rate.free_at + interval '1 ms';
+    end if;
+  end if;
+
+  claim := hf.KIND_take_accounts(claim, request, greatest(0, least(share, room)), shared_room, shared_accounts);
+
+  taken := cardinality(claim.chosen) - first;
+  if request.rate_max is not null and taken > 0 then
+    -- These starts stay on this shard, which is the meaning of the bucket -2.
+    perform hf.KIND_count_starts(claim, request.name, request.rate_per_ms, array_fill(-2, array[taken]), -first - 2);
+  end if;
+  if taken >= shared_room then
+    claim.has_more := false;
+  end if;
+end $$;
+
+-- Returns the time of the first turn in a line from "since" on, in milliseconds since the Unix epoch.
+create or replace function hf.KIND_first_turn_ms(request hf.KIND_request, since timestamptz) returns float8
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  return (
+    select date_part('epoch', turn_at) * 1000
+    from hf.KIND_turn
+    where line = request.line
+      and key = '' and id > 0
+      and turn_at >= since
+      and version <= request.version
+    order by turn_at
+    limit 1
+  );
+end $$;
+
+-- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
+-- array of KIND_request. The lines get equal shares, and what one leaves goes to those after it.
+--
+-- "lines" has a LineReport (execution/work/claim.ts) for each request. "ready_at" has a time for each of the "items".
+--
+-- The settings leave the planner only the intended index scans, whatever the statistics say.
+create or replace function hf.KIND_claim(
+  claim_owner text, lease_ms float8, slots int, may_start_suspect boolean, requests json, completions json,
+  out completed int[], out lines json[], out items hf.KIND[], out ready_at timestamptz[]
+) language plpgsql
+set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
+set enable_seqscan = off
+set enable_bitmapscan = off
+set enable_hashjoin = off
+set enable_mergejoin = off
+set enable_sort = off
+set jit = off
+as $$
+declare
+  claim hf.KIND_progress;
+  request hf.KIND_request;
+  lines_left int := json_array_length(requests);
+  may_wait boolean := lines_left = 1;
+  before int;
+  served record;
+begin
+  if completions is not null then
+    completed := hf.KIND_complete(completions);
+  end if;
+  -- A restored shard can have old copies of items that have continued on another shard. It claims nothing until its
+  -- buckets have been compared with those of the other shards.
+  if not hf.is_ownership_checked() then
+    return;
+  end if;
+  claim := row(claim_owner, lease_ms, '{}', '{}', may_start_suspect, null, null, null, null, null, null);
+
+  for request in select * from json_populate_recordset(null::hf.KIND_request, requests) loop
+    lines_left := lines_left - 1;
+    if request.is_shared and may_wait then
+      perform pg_advisory_xact_lock('hf.KIND'::regclass::oid::int, hashtext(request.name));
+    elsif request.is_shared and not pg_try_advisory_xact_lock('hf.KIND'::regclass::oid::int, hashtext(request.name)) then
+      lines := lines || 'null'::json;
+      continue;
+    end if;
+
+    before := cardinality(claim.chosen);
+    served := hf.KIND_take_line(claim, request,
+      least(request.slots, ceil((slots - before)::float8 / (lines_left + 1))::int));
+    claim := served.claim;
+
+    lines := lines || json_build_object(
+      'taken', cardinality(claim.chosen) - before,
+      'firstMs', hf.KIND_first_turn_ms(request, to_timestamp(request.from_ms / 1000)),
+      'laterMs', hf.KIND_first_turn_ms(request, clock_timestamp() + interval '1 us'),
+      'nowMs', date_part('epoch', clock_timestamp()) * 1000,
+      'pausedUntilMs', date_part('epoch', served.paused_until) * 1000,
+      'hasMore', claim.has_more,
+      'hasSuspects', claim.has_suspects,
+      'overridden', claim.overridden
+    );
+  end loop;
+
+  if cardinality(claim.chosen) > 0 then
+    with leased as (
+      update hf.KIND as item
+      set status = 'running',
+        owner = claim_owner,
+        started_at = clock_timestamp(),
+        wake_at = clock_timestamp() + lease_ms * interval '1 ms'
+      from unnest(claim.chosen) with ordinality as chosen(address, position)
+      where item.ctid = address
+      returning item, position
+    )
+    select array_agg(item order by position) into items from leased;
+    ready_at := claim.ready_at;
+  end if;
+end $$;

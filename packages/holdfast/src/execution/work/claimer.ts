@@ -1,0 +1,291 @@
+/**
+ * Fills the free slots of a worker. It decides which lines claim together, and sends their claims (`claim.ts`).
+ *
+ * The claim of a line also carries the completions of its items, so a backlog costs one round trip for each batch.
+ *
+ * Invariants:
+ *   slots-are-never-exceeded: A claim reserves the slots that it may fill. Nothing is claimed in advance.
+ *   fewest-items-first: The lines that run the fewest items come first in a claim, and then those that have waited
+ *     longest.
+ *   completions-are-independent: Each completion has its own fence. One that a claim has not applied, for whatever
+ *     reason, takes its slot back and is repeated alone.
+ */
+import { drainMicrotasks } from '../../base/world/index.ts'
+import { BackgroundLoop } from '../background/index.ts'
+import type { ServiceContext } from '../context/index.ts'
+import { type Claim, claim, type ClaimRequest } from './claim.ts'
+import { isolationMs } from './crashes.ts'
+import { toOwner } from './history.ts'
+import type { ClaimedItem, Outcome, WorkKind } from './kind.ts'
+import { leaseMsOf } from './lease-duration.ts'
+import { Line, type PendingCompletion, type Polled, RECHECK_MS } from './line.ts'
+import type { LostClaims } from './lost-claims.ts'
+
+/** Bounds the claims in flight. Each needs a connection. */
+const CLAIMS_MAX = 3
+
+/** Bounds the items of one claim. The process runs them while the database works on the next claim. */
+const CLAIM_SLOTS_MAX = 250
+
+/** Bounds the lines with a backlog that share the slots of one claim, because each costs several statements. */
+const BACKLOGS_MAX = 8
+
+/** A claim takes no more completions once it has this many characters of them. */
+const COMPLETION_CHARS_MAX = 1_000_000
+
+/** The interval of the loop while no line is due. */
+const IDLE_MS = 60_000
+
+const COMPLETED: Outcome = { status: 'completed', isFailure: false }
+
+/** What the claimer needs from its worker. */
+export interface ClaimerOwner<Item> {
+  /** Begins the `owner` of each claim. */
+  readonly id: () => string
+  /** Returns what the last poll has found, or `undefined` while nothing may be claimed. */
+  readonly polled: () => Polled | undefined
+  readonly lostClaims: LostClaims
+  /** Keeps the worker from stopping before a task has ended, and reports its failure. */
+  readonly spawn: (task: Promise<unknown>) => void
+  /** Runs the items of a claim, which have their slots. `sentMs` is a monotonic time just before it was sent. */
+  readonly run: (items: ReadonlyMap<Line, readonly Item[]>, sentMs: number) => Promise<void>
+}
+
+/** One line's part of a claim. */
+interface Part {
+  readonly line: Line
+  readonly slots: number
+}
+
+const NOTHING_POLLED: Polled = { timersFromMs: 0, heldAccounts: [] }
+
+/** The lines and the slots of one worker. */
+export class Claimer<Item extends ClaimedItem> {
+  readonly #context: ServiceContext
+  readonly #kind: WorkKind<Item>
+  readonly #owner: ClaimerOwner<Item>
+  readonly #loop: BackgroundLoop
+  readonly #lines: Line[]
+  /** The slots that neither an item nor a claim in flight has. */
+  #freeSlots: number
+  #claims = 0
+  #claimsInFlight = 0
+  /** The running suspect or the claim that may take one, and the time until which no other may start. */
+  #suspect: { readonly holder: object; readonly untilMs: number } | undefined
+
+  /** @throws HF_CONFIG_INVALID if the shards cannot divide a limit. */
+  constructor(context: ServiceContext, kind: WorkKind<Item>, owner: ClaimerOwner<Item>) {
+    this.#context = context
+    this.#kind = kind
+    this.#owner = owner
+    this.#freeSlots = kind.slots ?? Infinity
+    this.#lines = kind.queues.flatMap((queue) =>
+      (queue.lines ?? [queue.name]).map((name) => new Line(context, queue, name)),
+    )
+    this.#loop = new BackgroundLoop(context, {
+      name: `${kind.table} claimer`,
+      step: () => this.#step(),
+    })
+  }
+
+  get lines(): readonly Line[] {
+    return this.#lines
+  }
+
+  /** True if no claim is in flight or due. */
+  get isIdle(): boolean {
+    return this.#claimsInFlight === 0 && this.#selectParts().length === 0
+  }
+
+  start(): void {
+    this.#loop.start()
+  }
+
+  /** Call it after the last attempt has ended. It sends the ends of keys that are left. */
+  async stop(): Promise<void> {
+    await this.#loop.stop()
+    const left = this.#lines.filter(({ hasWrites, isInFlight }) => hasWrites && !isInFlight)
+    await Promise.all(left.map((line) => this.#claim([{ line, slots: 0 }])))
+  }
+
+  /** Sends the claims that have become due. */
+  wake(): void {
+    this.#loop.wake()
+  }
+
+  /** Returns a line of a declared queue. A sweep can find one that only another release declares. */
+  findLine(queueName: string, name: string): Line | undefined {
+    const known = this.#lines.find((line) => line.name === name)
+    const queue = this.#kind.queues.find((each) => each.name === queueName)
+    if (known !== undefined || queue === undefined) return known
+    const line = new Line(this.#context, queue, name)
+    this.#lines.push(line)
+    return line
+  }
+
+  /** True if any item of the line would start at once. */
+  hasRoom(line: Line): boolean {
+    return this.#freeSlots > 0 && line.hasRoom && line.freeSlots > 0
+  }
+
+  /** True if another item may be waiting for a slot that an item of this line has. */
+  isSlotWanted(line: Line): boolean {
+    const nowMs = this.#nowMs
+    if ((line.hasBacklog || line.dueMs <= nowMs) && !this.hasRoom(line)) return true
+    const isStarved = (each: Line): boolean =>
+      each.hasBacklog && each.usedSlots < line.usedSlots && each.dueMs <= nowMs && each.freeSlots > 0
+    return this.#freeSlots <= 0 && this.#lines.some(isStarved)
+  }
+
+  /** Completes an item with the next claim of its line. Resolves to false if that may not have happened. */
+  complete(line: Line, item: Item, json: string): Promise<boolean> {
+    if (this.#loop.isStopping) return Promise.resolve(false)
+    this.free(line, item, COMPLETED)
+    return new Promise((resolve) => {
+      line.completions.push({
+        json,
+        resolve: (isApplied) => {
+          if (!isApplied) this.#hold(line, item)
+          resolve(isApplied)
+        },
+      })
+    })
+  }
+
+  /** Frees the slot of an item. Returns false if `complete` has done so already. */
+  free(line: Line, item: Item, outcome: Outcome | undefined): boolean {
+    if (!line.free(item, outcome)) return false
+    this.#freeSlots += 1
+    if (this.#suspect?.holder === item) this.#suspect = undefined
+    this.#loop.wake()
+    return true
+  }
+
+  get #nowMs(): number {
+    return this.#context.world.clock.monotonicMs()
+  }
+
+  #hold(line: Line, item: Item): void {
+    line.hold(item)
+    this.#freeSlots -= 1
+  }
+
+  /** Returns the time until the next line is due. */
+  async #step(): Promise<number> {
+    // The items that end at the same moment share a claim.
+    await drainMicrotasks()
+    while (this.#claimsInFlight < CLAIMS_MAX) {
+      const parts = this.#selectParts()
+      if (parts.length === 0) break
+      this.#owner.spawn(this.#claim(parts))
+    }
+    const nowMs = this.#nowMs
+    const waitsMs = this.#lines.map(({ dueMs }) => dueMs - nowMs).filter((ms) => ms > 0)
+    return Math.min(IDLE_MS, ...waitsMs)
+  }
+
+  /** Returns the lines of the next claim. */
+  #selectParts(): readonly Part[] {
+    const nowMs = this.#nowMs
+    const mayClaim = this.#freeSlots > 0 && this.#owner.polled() !== undefined
+    const slotsOf = (line: Line): number =>
+      mayClaim && line.dueMs <= nowMs ? Math.max(0, line.freeSlots) : 0
+    const waiting = this.#lines
+      .filter((line) => !line.isInFlight && (line.hasWrites || slotsOf(line) > 0))
+      .toSorted((one, other) => one.usedSlots - other.usedSlots || one.servedBy - other.servedBy)
+    const alone = waiting.find(({ claimsAlone }) => claimsAlone)
+    let backlogs = 0
+    return (alone ? [alone] : waiting)
+      .map((line) => {
+        const slots = slotsOf(line)
+        if (slots > 0 && line.hasBacklog) backlogs += 1
+        return { line, slots: line.hasBacklog && backlogs > BACKLOGS_MAX ? 0 : slots }
+      })
+      .filter(({ line, slots }) => slots > 0 || line.hasWrites)
+  }
+
+  /** A line whose suspect had to wait goes first, so that the claims of a busy line cannot keep it waiting. */
+  #mayStartSuspect(parts: readonly Part[]): boolean {
+    if ((this.#suspect?.untilMs ?? -Infinity) > this.#nowMs) return false
+    return parts.some(({ line }) => line.hasSuspects) || !this.#lines.some((each) => each.hasSuspects)
+  }
+
+  /** Sends one claim, and starts its items. @throws HF_DB_* */
+  async #claim(parts: readonly Part[]): Promise<void> {
+    const polled = this.#owner.polled() ?? NOTHING_POLLED
+    const asked = parts.flatMap(({ line, slots }) => {
+      const request = line.request(slots, polled)
+      return request === undefined ? [] : { line, request }
+    })
+    const completions = takeCompletions(parts)
+    const wanted = parts.reduce((sum, { slots }) => sum + slots, 0)
+    const number = (this.#claims += 1)
+    const request: ClaimRequest = {
+      owner: toOwner(`${this.#owner.id()}/${number}`, this.#context),
+      leaseMs: leaseMsOf(this.#context),
+      slots: Math.max(0, Math.min(wanted, this.#freeSlots, CLAIM_SLOTS_MAX)),
+      mayStartSuspect: wanted > 0 && this.#mayStartSuspect(parts),
+      lines: asked.map((each) => each.request),
+      completions: completions.map(({ json }) => json),
+    }
+    const sentMs = this.#nowMs
+    let result: Claim<Item> | undefined
+    this.#reserve(parts, request)
+    try {
+      result = await claim<Item>(this.#context.database, this.#kind, request)
+    } catch (error) {
+      this.#owner.lostClaims.add(request.owner, error)
+      // One of the completions may be the cause. If it is not, the next claim fails too, and reports that.
+      for (const { line } of asked) line.onFailed(completions.length > 0 ? 0 : RECHECK_MS)
+      if (completions.length === 0) throw error
+    } finally {
+      this.#release(parts, request)
+      const applied = new Set(result?.completed)
+      for (const [index, { resolve }] of completions.entries()) resolve(applied.has(index + 1))
+    }
+    if (result === undefined) return
+    const items = new Map<Line, readonly Item[]>()
+    let end = 0
+    for (const [index, { line }] of asked.entries()) {
+      const report = result.reports[index]
+      if (report === undefined) continue
+      line.receive(report)
+      if (report === null || report.taken === 0) continue
+      line.servedBy = number
+      items.set(line, result.items.slice(end, (end += report.taken)))
+    }
+    for (const [line, own] of items) for (const item of own) this.#start(line, item, sentMs)
+    if (items.size > 0) await this.#owner.run(items, sentMs)
+  }
+
+  #reserve(parts: readonly Part[], request: ClaimRequest): void {
+    for (const { line } of parts) line.isInFlight = true
+    this.#claimsInFlight += 1
+    this.#freeSlots -= request.slots
+    if (request.mayStartSuspect) this.#suspect = { holder: request, untilMs: Infinity }
+  }
+
+  #release(parts: readonly Part[], request: ClaimRequest): void {
+    for (const { line } of parts) line.isInFlight = false
+    this.#claimsInFlight -= 1
+    this.#freeSlots += request.slots
+    if (this.#suspect?.holder === request) this.#suspect = undefined
+    this.#loop.wake()
+  }
+
+  #start(line: Line, item: Item, sentMs: number): void {
+    this.#hold(line, item)
+    line.recordStart(item)
+    const ms = isolationMs(item.crashes)
+    if (ms > 0) this.#suspect = { holder: item, untilMs: sentMs + ms }
+  }
+}
+
+function takeCompletions(parts: readonly Part[]): readonly PendingCompletion[] {
+  let chars = 0
+  return parts.flatMap(({ line: { completions } }) => {
+    if (chars >= COMPLETION_CHARS_MAX) return []
+    const last = completions.findIndex(({ json }) => (chars += json.length) >= COMPLETION_CHARS_MAX)
+    return completions.splice(0, last < 0 ? Infinity : last + 1)
+  })
+}
