@@ -99,11 +99,14 @@ class Comparison {
       allowed.length + started.size > 0;
       allowed = this.model.candidates()
     ) {
-      const item: ModelItem | undefined = allowed.find(({ label }) => started.delete(label))
+      const [item]: ModelItem[] = [...started].flatMap((label) =>
+        allowed.filter((each) => each.label === label),
+      )
       if (item === undefined)
         assert.fail(
           `expected one of [${allowed.map(({ label }) => label).join(' ')}] after:\n${this.#history.join('\n')}`,
         )
+      started.delete(item.label)
       this.choices.push(allowed.length)
       this.model.start(item)
     }

@@ -43,6 +43,9 @@ export class QueueModel {
   /** Begins a step. What happens within one step has no order in the lines. */
   tick(): void {
     this.#now += 1
+    // An account that has its part of the slots is passed over.
+    if (this.running.size < this.#limits.perInstance)
+      for (const { account } of this.running) this.#placeOf(account).latest = this.#now
     this.#demoteHeld()
   }
 
@@ -71,22 +74,22 @@ export class QueueModel {
 
   /** Returns the items of which one has to start now. */
   candidates(): ModelItem[] {
-    const slots = Math.min(this.#limits.perInstance, this.#limits.max ?? Infinity)
-    if (this.running.size >= slots) return []
-    const part = Math.max(1, Math.floor(0.75 * slots))
-    const open = [...this.ready].filter(
-      (item) => !this.#isHeld(item) && this.#runningOf(item).length < part,
-    )
+    const open = [...this.ready].filter((item) => !this.#isHeld(item) && this.#hasSlot(item))
     return open.filter((item, n) => !open.some((other, m) => this.#precedes(other, item, m < n)))
   }
 
   #precedes(one: ModelItem, other: ModelItem, isOlder: boolean): boolean {
     const isAhead = (a: string, b: string) => this.#placeOf(a).latest < this.#placeOf(b).earliest
-    const fewer = this.#runningOf(other).length - this.#runningOf(one).length
-    if (fewer !== 0) return fewer > 0
     if (one.account !== other.account) return isAhead(one.account, other.account)
     if (one.priority !== other.priority) return one.priority > other.priority
     return one.key === other.key ? isOlder : isAhead(laneOf(one), laneOf(other))
+  }
+
+  /** An account may have three quarters of the slots that the others are not using, and always one. */
+  #hasSlot(item: ModelItem): boolean {
+    const own = this.#runningOf(item).length
+    const free = Math.min(this.#limits.perInstance, this.#limits.max ?? Infinity) - this.running.size
+    return free > 0 && own + 1 <= Math.max(1, 0.75 * (own + free))
   }
 
   #runningOf({ account }: ModelItem): ModelItem[] {

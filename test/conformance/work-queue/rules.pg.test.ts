@@ -85,15 +85,12 @@ function turns(open: Open, { table }: Driver): void {
     rig.assertStarted('t1 z1 n1 a1 t2 z2 n2 a2 t3')
   })
 
-  test('a slot goes to the account that runs the fewest items', async () => {
-    await using rig = await open({ concurrency: { perInstance: 4 } })
-    await rig.enqueue('a1 a2', tenant('a'))
-    await rig.enqueue('b1 b2', tenant('b'))
-    await rig.enqueue('a3', tenant('a'))
-    await rig.enqueue('b3 b4', tenant('b'))
-    await rig.end('b1')
-    await rig.end('b2')
-    rig.assertStarted('a1 a2 b1 b2 b3 b4')
+  test('accounts whose items hang leave slots for another', async () => {
+    await using rig = await open()
+    for (const name of 'abc') await rig.enqueue(range(20).map((n) => ({ label: `${name}${n}` })), tenant(name))
+    assert.equal(rig.takeStarted().length, 15 + 3 + 1)
+    await rig.enqueue('small', tenant('small'))
+    rig.assertStarted('small')
   })
 
   test('within an account, the priority decides, then the turn of the key, then the age', async () => {
@@ -161,7 +158,7 @@ function turns(open: Open, { table }: Driver): void {
 
   for (const [held, next] of [
     [1, 'low'],
-    [500, 'b2'],
+    [1_000, 'b2'],
   ] as const)
     test(`a free slot waits while an account's held keys are set aside, but not for long: ${held}`, async () => {
       const options = {
@@ -192,7 +189,9 @@ function turns(open: Open, { table }: Driver): void {
       )
       assert.equal(rig.takeStarted().length, 6)
       await rig.enqueue('a1 a2 a3', tenant('a'))
-      rig.assertStarted('a1 a2')
+      rig.assertStarted('a1')
+      await rig.enqueue('b1 b2', tenant('b'))
+      rig.assertStarted('b1')
     })
 }
 

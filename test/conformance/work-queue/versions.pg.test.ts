@@ -1,5 +1,5 @@
 /**
- * Workers that declare different versions of one name share its queue (`execution/work/versions.ts`).
+ * Workers that declare different versions of one name share its queue.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -108,7 +108,7 @@ for (const engine of engines)
       await enqueue(rig, 'x2 y2', { user: tenant('bolt') })
       await rig.time.advance(SECOND)
       await rig.addWorker(release(2))
-      for (const label of ['urgent2', 'a2', 'x2', 'b2', 'y2']) {
+      for (const label of ['urgent2', 'x2', 'a2', 'y2', 'b2']) {
         rig.assertStarted(label)
         await rig.time.advance(10)
         await rig.end(label)

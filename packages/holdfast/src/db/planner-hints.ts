@@ -20,19 +20,14 @@
 export const OPTIMIZATION_FENCE = 'offset 0'
 
 /**
- * A condition that lets a scan of a table of turns use the index in the order of turns.
+ * A condition that lets the purge of starts use the index in the order of their expiry.
  *
- * It is true for every row. The `_turn_accounts` and `_turn_keys` indexes (`queue/turns.sql`) are
- * partial indexes with this condition, so PostgreSQL considers them only for scans that repeat it.
- * A lookup of one account or key omits it and therefore uses the primary key. With the other index,
- * that lookup would read the turns of all accounts or keys.
+ * It is true for every row. That index is a partial one with this condition, so PostgreSQL considers it only for scans
+ * that repeat it. A lookup of one scope omits it, and so cannot be planned as a scan of all scopes.
  */
-export const USE_TURN_ORDER_INDEX = 'id > 0'
-
-/** Like `USE_TURN_ORDER_INDEX`, for the purge of starts. A lookup of one scope omits it. */
 export const USE_START_EXPIRY_INDEX = 'count > 0'
 
-/** Like `USE_TURN_ORDER_INDEX`, for the purge of circuit breakers. A lookup of one scope omits it. */
+/** Like `USE_START_EXPIRY_INDEX`, for the purge of circuit breakers. A lookup of one scope omits it. */
 export const USE_BREAKER_EXPIRY_INDEX = 'failures > 0'
 
 /**

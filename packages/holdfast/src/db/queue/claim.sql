@@ -32,6 +32,10 @@ return case when crashes > 0 then -100 - crashes else -priority end;
 create or replace function hf.scope_of(name text, account text, tenant text, key text) returns text stable
 return array_to_json(array[name, case key when '' then account else tenant end, key])::text;
 
+-- Returns an equal part of some slots, rounded up, if "others" come afterward.
+create or replace function hf.share_of(slots int, others int) returns int immutable
+return (slots + others) / (others + 1);
+
 -- Returns how many more slots an account may get. It may have three quarters of those that the others are not using,
 -- and always one. The items without an account may have all.
 create or replace function hf.account_room(account text, running int, free int) returns int immutable
@@ -51,7 +55,7 @@ declare
 begin
   if tg_level = 'ROW' then
     turn := row(null, moment, new.wake_at, hf.rank_of(new.crashes, new.priority), new.version, false,
-      hf.KIND_line(new.name, new.key), new.account, new.tenant, new.key, null);
+      hf.KIND_line(new.name, new.key), new.account, new.tenant, new.key, null, null);
   else
     select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(name, key), account, tenant, key,
       not exists (select from inserted offset 1)
@@ -252,7 +256,7 @@ begin
   insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
   select *
   from (
-    select moment, from_at, rank, version, false, line, account, tenant, key
+    select moment as turn_at, from_at, rank, version, false, line, account, tenant, key
     from held
     union all
     select moment, moment, rank, version, true, line, account, '', ''
@@ -396,82 +400,27 @@ begin
   limit 1;
 end $$;
 
--- Removes all turns of the accounts or keys that have the turns in "head". It returns one merged turn for each rank
--- and version of each, in the order in which to serve them. A merged turn has no ID if other claims have locked all
--- its rows. Those claims then give it its next turn.
+-- Removes the turns of the first "wanted" accounts or keys in a list, apart from those that are "visited". It returns one
+-- merged turn for each rank and version of each, in the order in which to serve them. A merged turn has no ID if other
+-- claims have locked all its rows. Those claims then give it its next turn.
 create or replace function hf.KIND_pop_turns(
-  head hf.KIND_turn[], declared_version int, inout turns_left int, out merged hf.KIND_turn[], out accounts int
-) language plpgsql set search_path = pg_catalog, pg_temp as $$
-begin
-  with first as materialized (
-    -- The first turn of each account or key.
-    select distinct on (account, key) *
-    from unnest(head)
-    order by account, key, turn_at, id
-  ),
-  own as materialized (
-    -- All ranks of an account move together, so that it gains nothing by using several priorities.
-    select first.turn_at as place_at, first.id as place_id, later.*
-    from first,
-      lateral (
-        select ctid as address, *
-        from hf.KIND_turn
-        where (line, account, key) = (first.line, first.account, first.key)
-          and turn_at >= first.turn_at
-          and case key when '' then version <= declared_version else (rank, version) = (first.rank, first.version) end
-        order by turn_at
-        offset 0 -- This keeps the subquery one index scan for each row, instead of a join.
-      ) as later
-    limit cardinality(head) + greatest(0, turns_left)
-  ),
-  deleted as (
-    delete from hf.KIND_turn
-    where ctid = any(array(
-      select ctid
-      from hf.KIND_turn
-      where ctid = any(array(select address from own))
-      for update skip locked
-    ))
-    returning id
-  )
-  select array_agg(turn order by place_at, place_id, (turn).rank, (turn).from_at),
-    count(distinct (turn).account),
-    turns_left - coalesce(sum(turns + 10), 0)
-  into merged, accounts, turns_left
-  from (
-    select place_at, place_id, count(*) as turns,
-      row(
-        min(id) filter (where id in (select id from deleted)),
-        place_at, min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by)
-      )::hf.KIND_turn as turn
-    from own
-    group by place_at, place_id, rank, version, has_keys, line, account, tenant, key
-  ) as grouped;
-end $$;
-
--- Divides "share" among the first keys of an account that have one rank and version. If "turn.id" is set, the account
--- gets a new turn if any of those keys remain.
-create or replace function hf.KIND_take_keys(
-  inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
+  request hf.KIND_request, list_name text, since timestamptz, until timestamptz, wanted int,
+  inout visited text[], inout turns_left int, out merged hf.KIND_turn[], out is_exhausted boolean
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
-  goal int := cardinality(claim.chosen) + share;
-  wanted int := share;
-  visited text[] := '{}';
+  goal int := cardinality(visited) + wanted;
   head hf.KIND_turn[];
-  popped record;
-  lane hf.KIND_turn;
-  keys_left int;
 begin
-  -- Keys can be held back or have few items, so one batch of them may not fill the share.
-  while wanted > 0 loop
+  merged := '{}';
+  -- An account or a key can have many turns, so one batch of turns may not be enough.
+  loop
     head := array(
       select due
       from hf.KIND_turn as due
-      where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
-        and key <> '' and id > 0
-        and turn_at between turn.from_at and claim.moment
-        and key <> all(visited)
+      where list = list_name
+        and turn_at between since and until
+        and version <= request.version
+        and case key when '' then account else key end <> all(visited)
       order by turn_at, id
       limit wanted
       for update skip locked
@@ -481,33 +430,93 @@ begin
       head := head || array(
         select due
         from hf.KIND_turn as due
-        where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
-          and key <> '' and id > 0
-          and turn_at between turn.from_at and claim.moment
-          and key <> all(visited)
+        where list = list_name
+          and turn_at between since and until
+          and version <= request.version
+          and case key when '' then account else key end <> all(visited)
           and id <> all(array(select id from unnest(head)))
         order by turn_at, id
         limit wanted - cardinality(head)
       );
     end if;
+    is_exhausted := cardinality(head) < wanted;
     exit when cardinality(head) = 0;
 
-    popped := hf.KIND_pop_turns(head, request.version, claim.turns_left);
-    claim.turns_left := popped.turns_left;
-    keys_left := cardinality(popped.merged);
-    foreach lane in array coalesce(popped.merged, '{}') loop
-      visited := visited || lane.key;
-      claim := hf.KIND_take_items(claim, request, lane, ceil((goal - cardinality(claim.chosen))::float8 / keys_left)::int);
-      keys_left := keys_left - 1;
-    end loop;
+    with first as materialized (
+      -- The first turn of each account or key.
+      select distinct on (account, key) *
+      from unnest(head)
+      order by account, key, turn_at, id
+    ),
+    own as materialized (
+      -- All its turns. The ranks of an account move together, so that it gains nothing by using several priorities.
+      select first.turn_at as place_at, first.id as place_id, later.*
+      from first,
+        lateral (
+          select ctid as address, *
+          from hf.KIND_turn
+          where (line, account, key) = (first.line, first.account, first.key)
+            and turn_at >= first.turn_at
+            and (list = list_name) is true -- In this form, it cannot make the planner read the whole list.
+            and version <= request.version
+          order by turn_at
+          offset 0 -- This keeps the subquery one index scan for each row, instead of a join.
+        ) as later
+      limit wanted + greatest(0, turns_left)
+    ),
+    deleted as (
+      delete from hf.KIND_turn
+      where ctid = any(array(
+        select ctid
+        from hf.KIND_turn
+        where ctid = any(array(select address from own))
+        for update skip locked
+      ))
+      returning id
+    )
+    select merged || array_agg(turn order by place_at, place_id, (turn).rank, (turn).from_at),
+      visited || array_agg(distinct case (turn).key when '' then (turn).account else (turn).key end),
+      turns_left - coalesce(sum(turns + 10), 0)
+    into merged, visited, turns_left
+    from (
+      select place_at, place_id, count(*) as turns,
+        row(
+          min(id) filter (where id in (select id from deleted)),
+          place_at, min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by), list_name
+        )::hf.KIND_turn as turn
+      from own
+      group by place_at, place_id, rank, version, has_keys, line, account, tenant, key
+    ) as grouped;
 
-    if claim.turns_left <= 0 or cardinality(claim.chosen) = goal then
-      claim.has_more := true;
-      exit;
-    end if;
-    exit when cardinality(head) < wanted;
-    wanted := goal - cardinality(claim.chosen);
+    wanted := goal - cardinality(visited);
+    exit when wanted = 0 or is_exhausted or turns_left <= 0;
   end loop;
+end $$;
+
+-- Divides "share" among the first keys of an account that have one rank and version. If "turn.id" is set, the account
+-- gets a new turn if any of those keys remain.
+create or replace function hf.KIND_take_keys(
+  inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  list_name text := hf.key_list(turn.line, turn.account, turn.rank, turn.version);
+  left_over int := share;
+  goal int := cardinality(claim.chosen) + share;
+  visited text[] := '{}';
+  lanes hf.KIND_turn[];
+  is_exhausted boolean;
+begin
+  -- Keys can be held back or have no items, so the first ones may not fill the share.
+  loop
+    select * into visited, claim.turns_left, lanes, is_exhausted
+    from hf.KIND_pop_turns(request, list_name, turn.from_at, claim.moment, left_over, visited, claim.turns_left);
+    for position in 1 .. cardinality(lanes) loop
+      claim := hf.KIND_take_items(claim, request, lanes[position], hf.share_of(left_over, cardinality(lanes) - position));
+      left_over := goal - cardinality(claim.chosen);
+    end loop;
+    exit when left_over = 0 or is_exhausted or claim.turns_left <= 0;
+  end loop;
+  claim.has_more := claim.has_more or left_over = 0 or claim.turns_left <= 0;
 
   if turn.id is null then
     return;
@@ -515,10 +524,9 @@ begin
   insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
   select greatest(turn_at, clock_timestamp()), turn_at, rank, version, true, line, account, '', ''
   from hf.KIND_turn
-  where (line, account, rank, version) = (turn.line, turn.account, turn.rank, turn.version)
-    and key <> '' and id > 0
+  where list = list_name
     and turn_at >= turn.from_at
-  order by turn_at, id
+  order by turn_at
   limit 1;
 end $$;
 
@@ -570,80 +578,49 @@ create or replace function hf.KIND_take_accounts(
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   first int := cardinality(claim.chosen);
-  wanted int := share;
-  visited text[] := '{}';
-  head hf.KIND_turn[];
-  popped record;
-  turn hf.KIND_turn;
-  turns hf.KIND_turn[] := '{}';
-  accounts_left int;
   taken int := 0;
+  visited text[] := '{}';
+  served int := 0;
+  merged hf.KIND_turn[];
+  is_exhausted boolean;
+  own hf.KIND_turn[] := '{}';
+  account text;
   running int;
   room int;
   has_more boolean := false;
 begin
-  while wanted > 0 loop
-    head := array(
-      select due
-      from hf.KIND_turn as due
-      where line = request.line
-        and key = '' and id > 0
-        and turn_at between to_timestamp(request.from_ms / 1000) and claim.moment
-        and version <= request.version
-        and account <> all(visited)
-      order by turn_at, id
-      limit wanted
-      for update skip locked
+  -- Accounts can be paused or have few items, so the first ones may not fill the share.
+  while taken < share loop
+    select * into visited, claim.turns_left, merged, is_exhausted
+    from hf.KIND_pop_turns(
+      request, request.line, to_timestamp(request.from_ms / 1000), claim.moment, share - taken, visited, claim.turns_left
     );
-    if cardinality(head) < wanted then
-      -- The same scan now includes the turns that other claims have locked (claims-skip-locks).
-      head := head || array(
-        select due
-        from hf.KIND_turn as due
-        where line = request.line
-          and key = '' and id > 0
-          and turn_at between to_timestamp(request.from_ms / 1000) and claim.moment
-          and version <= request.version
-          and account <> all(visited)
-          and id <> all(array(select id from unnest(head)))
-        order by turn_at, id
-        limit wanted - cardinality(head)
-      );
-    end if;
-    exit when cardinality(head) = 0;
-
-    popped := hf.KIND_pop_turns(head, request.version, claim.turns_left);
-    claim.turns_left := popped.turns_left;
-    accounts_left := popped.accounts;
-    for position in 1 .. coalesce(cardinality(popped.merged), 0) loop
+    for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
-      turn := popped.merged[position];
-      turns := turns || turn;
-      continue when (popped.merged[position + 1]).account = turn.account;
+      own := own || merged[position];
+      account := (merged[position]).account;
+      continue when (merged[position + 1]).account = account;
 
-      running := coalesce((request.running ->> turn.account)::int, 0);
+      running := coalesce((request.running ->> account)::int, 0);
       room := least(
-        hf.account_room(turn.account, running, request.free - taken),
-        hf.account_room(turn.account, cardinality(array_positions(shared_accounts, turn.account)), shared_room - taken),
-        (request.room ->> turn.account)::int
+        hf.account_room(account, running, request.free - taken),
+        hf.account_room(account, cardinality(array_positions(shared_accounts, account)), shared_room - taken),
+        (request.room ->> account)::int
       );
-      if request.room ? turn.account then
-        claim.overridden := claim.overridden || turn.account;
+      if request.room ? account then
+        claim.overridden := claim.overridden || account;
       end if;
-      claim := hf.KIND_take_ranks(claim, request, turns, least(room, ceil((share - taken)::float8 / accounts_left)::int),
-        running = 0 and (room = 0 or turn.account = any(request.crashing) is true));
+      served := served + 1;
+      claim := hf.KIND_take_ranks(claim, request, own, least(room, hf.share_of(share - taken, cardinality(visited) - served)),
+        is_paused => running = 0 and (room = 0 or account = any(request.crashing)));
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
       taken := cardinality(claim.chosen) - first;
-      visited := visited || turn.account;
-      accounts_left := accounts_left - 1;
-      turns := '{}';
+      own := '{}';
     end loop;
-
-    exit when claim.turns_left <= 0 or cardinality(head) < wanted;
-    wanted := share - taken;
+    exit when is_exhausted or claim.turns_left <= 0;
   end loop;
-  claim.has_more := has_more or claim.turns_left <= 0 or taken = share;
+  claim.has_more := has_more or taken = share or claim.turns_left <= 0;
 end $$;
 
 -- Takes up to "share" items from one line, within the limits of its name. It sets "paused_until" if "request.rate_max"
@@ -712,8 +689,7 @@ begin
   return (
     select date_part('epoch', turn_at) * 1000
     from hf.KIND_turn
-    where line = request.line
-      and key = '' and id > 0
+    where list = request.line
       and turn_at >= since
       and version <= request.version
     order by turn_at
@@ -769,7 +745,7 @@ begin
 
     before := cardinality(claim.chosen);
     served := hf.KIND_take_line(claim, request,
-      least(request.slots, ceil((slots - before)::float8 / (lines_left + 1))::int));
+      least(request.slots, hf.share_of(slots - before, lines_left)));
     claim := served.claim;
 
     lines := lines || json_build_object(

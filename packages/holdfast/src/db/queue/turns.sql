@@ -6,6 +6,10 @@
 drop function if exists hf.add_KIND_turns cascade;
 drop table if exists hf.KIND_account_turn, hf.KIND_key_turn;
 
+-- Names the list in which the keys of an account wait. The space sorts it before all lines.
+create or replace function hf.key_list(line text, account text, rank int, version int) returns text immutable
+return ' ' || line || ' ' || rank::text || ' ' || version::text || ' ' || account;
+
 create table hf.KIND_turn (
   id       bigint generated always as identity,
   turn_at  timestamptz not null,
@@ -18,18 +22,19 @@ create table hf.KIND_turn (
   tenant   text collate "C" not null,
   key      text collate "C" not null,
   held_by  text collate "C",
+  list     text collate "C"
+    generated always as (case key when '' then line else hf.key_list(line, account, rank, version) end) stored,
   primary key (line, account, key, turn_at, id)
 ) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000, vacuum_truncate = off);
 
--- Every ID is positive. Only the scans in the order of turns say so, and no other statement can be planned with these.
-create index KIND_turn_accounts on hf.KIND_turn (line, turn_at, id) where key = '' and id > 0;
-create index KIND_turn_keys     on hf.KIND_turn (line, account, rank, version, turn_at, id) where key <> '' and id > 0;
-create index KIND_turn_held     on hf.KIND_turn (held_by, turn_at) where held_by is not null;
+create index KIND_turn_order on hf.KIND_turn (list, turn_at, id);
+create index KIND_turn_held  on hf.KIND_turn (held_by, turn_at) where held_by is not null;
 
 comment on table  hf.KIND_turn          is 'The order in which accounts, and the keys of each, get free slots';
-comment on column hf.KIND_turn.turn_at  is 'The place in the line. It lies in the future while the turn is held back';
+comment on column hf.KIND_turn.turn_at  is 'The place in the list. It lies in the future while the turn is held back';
 comment on column hf.KIND_turn.from_at  is 'Where the scan of the items, or of the turns of keys, begins';
 comment on column hf.KIND_turn.has_keys is 'True if the turn leads to the turns of keys, and false if it leads to items';
 comment on column hf.KIND_turn.line     is 'The name of the items. For events, it is followed by a space and their type';
 comment on column hf.KIND_turn.key      is 'Empty in the turn of an account';
 comment on column hf.KIND_turn.held_by  is 'The scope whose limit holds the turn back, or the ID of a skipped item';
+comment on column hf.KIND_turn.list     is 'An account waits in its line, and a key among those of its account and rank';

@@ -235,15 +235,14 @@ export class Claimer<Item extends ClaimedItem> {
       result = await claim<Item>(this.#context.database, this.#kind, request)
     } catch (error) {
       this.#owner.lostClaims.add(request.owner, error)
-      // One of the completions may be the cause. If it is not, the next claim fails too, and reports that.
+      // One of the completions may be the cause. The next claim has none of them.
       for (const { line } of asked) line.onFailed(completions.length > 0 ? 0 : RECHECK_MS)
-      if (completions.length === 0) throw error
+      throw error
     } finally {
       this.#release(parts, request)
       const applied = new Set(result?.completed)
       for (const [index, { resolve }] of completions.entries()) resolve(applied.has(index + 1))
     }
-    if (result === undefined) return
     const items = new Map<Line, readonly Item[]>()
     let end = 0
     for (const [index, { line }] of asked.entries()) {

@@ -13,7 +13,6 @@ import {
   queryWithRelaySettings,
   RANK_SQL,
   STUCK_AFTER_SQL,
-  USE_TURN_ORDER_INDEX,
 } from '../../db/index.ts'
 import type { QueueDefinition } from './kind.ts'
 import { SCOPE_SQL } from './limits.ts'
@@ -115,11 +114,9 @@ const oldestNextSql = (table: string): string => `
     (
       select *
       from hf.${table}_turn
-      where line >= queue
-        and line < queue || '!'
-        and key = ''
-        and ${USE_TURN_ORDER_INDEX}
-      order by line, turn_at
+      where list >= queue
+        and list < queue || '!'
+      order by list, turn_at
       limit ${LANES_MAX}
     ) as next,
     lateral (
@@ -129,10 +126,9 @@ const oldestNextSql = (table: string): string => `
       (
         select account, rank, key, from_at
         from hf.${table}_turn
-        where (line, account, rank, version) = (next.line, next.account, next.rank, next.version)
+        where list = hf.key_list(next.line, next.account, next.rank, next.version)
           and turn_at >= next.from_at
-          and key <> ''
-          and ${USE_TURN_ORDER_INDEX}
+          and next.has_keys
         order by turn_at
         limit 1
       )

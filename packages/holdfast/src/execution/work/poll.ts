@@ -25,7 +25,6 @@ import {
   USE_BREAKER_EXPIRY_INDEX,
   USE_START_EXPIRY_INDEX,
   USE_TIMER_INDEX,
-  USE_TURN_ORDER_INDEX,
 } from '../../db/index.ts'
 import {
   CRASHES_PARKED,
@@ -127,21 +126,19 @@ function firstTurnsSql(table: string, queues: string): string {
     select line, turn_at
     from hf.${table}_turn
     where ${condition}
-      and line < wanted || '!'
-      and key = ''
-      and ${USE_TURN_ORDER_INDEX}
+      and list < wanted || '!'
       and version <= declared_version
-    order by line, turn_at
+    order by list, turn_at
     limit 1`
   return `
     ${queues},
     lateral (
       -- Each step finds the next line with one index lookup.
       with recursive found as (
-        (${nextLineSql('line >= wanted')})
+        (${nextLineSql('list >= wanted')})
         union all
         select next.*
-        from found, lateral (${nextLineSql('line > found.line')}) as next
+        from found, lateral (${nextLineSql('list > found.line')}) as next
       )
       select *
       from found
