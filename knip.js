@@ -11,7 +11,7 @@ export default {
   workspaces: {
     '.': {
       entry: [
-        'bench/scale/*-worker.ts',
+        'bench/queue/endurance.ts',
         'examples/*/system.ts',
         'examples/*/start.ts',
         'examples/{conduit,webhooks}/main.ts',

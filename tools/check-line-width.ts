@@ -6,10 +6,10 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const COLUMNS_MAX = 120
-const FOLDERS = ['execution/work', 'execution/outbox', 'features/jobs', 'features/workflows']
+const FOLDERS = ['db/queue', 'execution/work', 'execution/outbox', 'features/jobs', 'features/workflows']
 
 for (const folder of FOLDERS) {
-  const paths = globSync(`packages/holdfast/src/${folder}/**/*.ts`)
+  const paths = globSync(`packages/holdfast/src/${folder}/**/*.{ts,sql}`)
   if (paths.length === 0)
     throw new Error(`${folder} has no files. If it has moved, update FOLDERS.`)
   for (const path of paths.toSorted()) {

@@ -6,13 +6,13 @@ import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Plugin } from 'rolldown'
 
-const READ = /readFileSync\(new URL\('([^']+\.sql)', import\.meta\.url\), 'utf8'\)/g
+const READ = /\breadSql\(new URL\('([^']+)', import\.meta\.url\)\)/g
 
-/** Replaces each `readFileSync(new URL('FILE.sql', import.meta.url), 'utf8')` by a string. */
+/** Replaces each call of `readSql` by a string. */
 export const inlineSql: Plugin = {
   name: 'inline-sql',
   transform: {
-    filter: { code: '.sql' },
+    filter: { code: 'readSql(' },
     handler: (code, id) =>
       code.replaceAll(READ, (_call, file: string) =>
         JSON.stringify(readFileSync(join(dirname(id), file), 'utf8')),

@@ -53,6 +53,8 @@ const TIME_OR_RANDOMNESS = new RegExp(
 export const ioStaysInIoFolders: Rule = {
   appliesTo: (source) =>
     isPackageSource(source) &&
+    // The build replaces its calls.
+    source.path !== `${RUNTIME}/db/read-sql.ts` &&
     (!isInFolder(source, IO_FOLDERS) || isInFolder(source, PURE_HOST_FOLDERS)),
   check: allOf(
     eachImport((_, specifier) =>

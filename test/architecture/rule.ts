@@ -35,9 +35,9 @@ export const isTest = ({ path }: Source): boolean => path.endsWith('.test.ts')
 export const isInFolder = ({ path }: Source, folders: readonly string[]): boolean =>
   folders.some((folder) => path.startsWith(`${folder}/`))
 
-/** True for a file that is published in one of the packages. */
+/** True for a module that is published in one of the packages. */
 export const isPackageSource = (source: Source): boolean =>
-  isInFolder(source, [RUNTIME, DEV]) && !isTest(source)
+  isInFolder(source, [RUNTIME, DEV]) && isCode(source) && !isTest(source)
 
 /** A check that reports each import for which `findProblem` returns a message. */
 export function eachImport(

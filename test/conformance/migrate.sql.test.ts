@@ -78,11 +78,10 @@ testOnEachEngine(
       'hf.shard_bucket',
       'hf.subscription',
       'hf.waiting_event',
-      'hf.waiting_event_account_turn',
       'hf.waiting_event_breaker',
-      'hf.waiting_event_key_turn',
       'hf.waiting_event_rate',
       'hf.waiting_event_start',
+      'hf.waiting_event_turn',
       'public.orders',
     ])
   },

@@ -8,6 +8,15 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/execution/work/${file}`, original, replacement }
 }
 
+function patchClaim(original: string, replacement: string): Patch {
+  return { file: 'packages/holdfast/src/db/queue/claim.sql', original, replacement }
+}
+
+const claimTest = (test: string): Mutant['killedBy'] => ({
+  file: 'test/conformance/work-queue/claims.pg.test.ts',
+  test,
+})
+
 const rule = (test: string): Mutant['killedBy'] => ({
   file: 'test/conformance/work-queue/rules.pg.test.ts',
   test,
@@ -18,13 +27,13 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M90',
     description: 'a claim fails at a locked item instead of skipping it',
-    patches: [patch('claim-sql.ts', 'for no key update skip locked', 'for no key update nowait')],
+    patches: [patchClaim('for no key update skip locked', 'for no key update nowait')],
     killedBy: rule('a claim skips an item that another transaction has locked'),
   },
   {
     number: 'M91',
     description: 'a claim takes the newest items of a key first',
-    patches: [patch('claim-sql.ts', 'order by wake_at, id', 'order by wake_at desc, id desc')],
+    patches: [patchClaim('order by wake_at, id', 'order by wake_at desc, id desc')],
     killedBy: rule(
       'within an account, the priority decides, then the turn of the key, then the age',
     ),
@@ -33,7 +42,7 @@ export const workQueueMutants: readonly Mutant[] = [
     number: 'M92',
     description: 'an account keeps its place in the line after it was served',
     patches: [
-      patch('claim-sql.ts', 'case when is_served then 0 end', 'case when is_served then -1000 end'),
+      patchClaim('share = 0 then clock_timestamp()', 'share = 0 then turn.turn_at'),
     ],
     killedBy: rule('tenants, users without one, and items without a user take turns'),
   },
@@ -110,13 +119,54 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M100',
     description: 'one claim can exceed the rate of a key',
-    patches: [patch('limits.ts', 'Math.min(places, max - starts)', 'places')],
+    patches: [patchClaim('room := least(room, rate.max - rate.starts);\n    if rate.starts >= rate.max then\n      held', 'if rate.starts >= rate.max then\n      held')],
     killedBy: rule('holds across instances, in any window'),
   },
   {
     number: 'M101',
-    description: 'a slot goes to the first account, however many items it runs',
-    patches: [patch('limits.ts', 'other.running < one.running', 'false')],
-    killedBy: rule('a slot goes to the account that runs the fewest items'),
+    description: 'an account can take all slots',
+    patches: [patchClaim('greatest((3 * free - running) / 4, (running = 0)::int)', 'free')],
+    killedBy: rule('accounts whose items hang leave slots for another'),
+  },
+  {
+    number: 'M110',
+    description: 'a claim counts running items without the lock of their name',
+    patches: [patchClaim('perform pg_advisory_xact_lock(', 'perform pg_try_advisory_xact_lock(')],
+    killedBy: claimTest('a claim counts the jobs of a concurrent claim against the limit'),
+  },
+  {
+    number: 'M111',
+    description: 'a claim does not count its own items against the limit of their key',
+    patches: [patchClaim('claim.scopes := claim.scopes ||', 'perform claim.scopes ||')],
+    killedBy: claimTest('a claim that meets a key twice stays within the limit'),
+  },
+  {
+    number: 'M112',
+    description: 'a claim leaves a lane alone whose turn another claim has locked',
+    patches: [patchClaim('if cardinality(head) < wanted then', 'if false then')],
+    killedBy: claimTest('a claim takes other jobs while an earlier one has not committed'),
+  },
+  {
+    number: 'M113',
+    description: 'the scan of a line begins before the cursor',
+    patches: [
+      patchClaim('request.line, to_timestamp(request.from_ms / 1000),', `request.line, '-infinity',`),
+    ],
+    killedBy: {
+      file: 'test/features/jobs/planner.pg.test.ts',
+      test: 'each statement reads few rows with the plan for an empty table',
+    },
+  },
+  {
+    number: 'M114',
+    description: 'a claim completes a job that another attempt has',
+    patches: [
+      {
+        file: 'packages/holdfast/src/features/jobs/functions.sql',
+        original: 'and job.owner = given.owner',
+        replacement: '',
+      },
+    ],
+    killedBy: claimTest('a claim does not complete a job that another attempt has'),
   },
 ]

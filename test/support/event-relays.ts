@@ -197,8 +197,9 @@ export async function claimEvent(
 ): Promise<ClaimedEvent> {
   const { rows } = await queryByIndex<ClaimedEvent>(database, {
     text: `update hf.waiting_event set status = 'running', owner = $3
+      from (select array['-infinity'::timestamptz] as ready_at, 1 as ordinality) as claim
       where (name, tenant, id) = ($1, '', hf.inbox_id($1, $2))
-      returning name, owner, account, key, wake_at::text as "readyAt", ${WAITING_TABLE.claimedSql}`,
+      returning name, owner, account, key, ${WAITING_TABLE.claimedSql}`,
     params: [EDGE, id, owner],
   })
   return rows[0] ?? assert.fail(`${id} is not waiting`)

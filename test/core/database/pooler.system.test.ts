@@ -67,7 +67,7 @@ test('each claim uses a plan that the server has kept', async () => {
   const text = `
     select generic_plans >= 10 as "isReused", custom_plans::int as plans
     from pg_prepared_statements
-    where statement like '%new_account_turns%'`
+    where statement like '%hf.job_claim(%'`
   assert.deepEqual(await queryOnce(url, text), [{ isReused: true, plans: 0 }])
   assert.deepEqual(
     await queryOnce(

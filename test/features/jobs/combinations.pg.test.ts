@@ -69,8 +69,7 @@ for (const engine of engines) {
       const newer = job(media, database, { ...options, version: 2, upcast: { 1: (old) => old } })
       await using rig = await JobRig.open(engine, { jobs: [job(media, database, options)] })
       await rig.outside().enqueue(newer, 'old', { uniqueKey: 'k' })
-      const passed = `select from hf.job_key_turn where name = 'encode@2'`
-      await rig.time.advanceUntil(async () => (await rig.db.query(passed)).rowCount > 0)
+      await rig.time.advance(1_000, 2)
       await rig.stop()
       assert.equal((await rig.outside().enqueue(newer, 'new', { uniqueKey: 'k' })).isNew, false)
       await rig.addInstance({ jobs: [newer] })

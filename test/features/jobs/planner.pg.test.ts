@@ -2,6 +2,7 @@
  * The worker's statements read neither a backlog nor what an old snapshot keeps, whatever the statistics say.
  */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { job } from 'holdfast'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
@@ -12,14 +13,12 @@ import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.t
 import { claim } from '../../../packages/holdfast/src/execution/work/claim.ts'
 import { renew } from '../../../packages/holdfast/src/execution/work/heartbeat.ts'
 import {
-  limitsOf,
+  type ClaimedItem,
   measureQueues,
   release,
 } from '../../../packages/holdfast/src/execution/work/index.ts'
-import { recordOutcomes } from '../../../packages/holdfast/src/execution/work/keys.ts'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
-import { type Page, readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
-import { fence } from '../../../packages/holdfast/src/features/jobs/lease.ts'
+import { fence, toCompletion } from '../../../packages/holdfast/src/features/jobs/lease.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -29,7 +28,6 @@ import { database, defaults, entries, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })
-const queue = { ...encode, overrideTargets: [] }
 const SWEEP = {
   queues: [{ name: 'encode', version: 1 }],
   fromMs: -Infinity,
@@ -57,7 +55,7 @@ for (const isAnalyzed of [false, true]) {
     const dump = new Client(url)
     t.after(() => Promise.all([db.close(), dump.end()]))
     await Promise.all([migrate(db, [], ALL_FEATURES), dump.connect()])
-    for (const table of ['job', 'job_account_turn', 'job_key_turn']) {
+    for (const table of ['job', 'job_turn']) {
       await db.query(`alter table hf.${table} set (autovacuum_enabled = off)`)
       if (isAnalyzed) await db.query(`analyze hf.${table}`)
     }
@@ -73,80 +71,55 @@ for (const isAnalyzed of [false, true]) {
       if (reads > 200) excessive.push(`${name} read ${reads}`)
       return value
     }
-    const readPage = async (fromMs: number) =>
-      (await readTurns(db, 'job', [{ name: 'encode', count: 3, busy: [], fromMs }], -100))[0] ??
-      assert.fail()
-    const claimTwo = async (turns: Page['accounts'], timersFromMs: number) => {
-      const accounts = turns.map((each) => Object.assign(each, { slots: 2, isPaused: false }))
-      const claims = await claim(db, [
-        {
-          kind: JOB_TABLE,
-          queue,
-          line: 'encode',
-          limits: limitsOf(encode, 1),
-          owner: 'me/1',
-          leaseMs: 15_000,
-          offer: { mayWait: true, slots: 2, accounts },
-          local: [],
-          timersFromMs,
-        },
-      ])
-      return [...claims.values()][0]?.row ?? assert.fail()
+    const claimJobs = (slots: number, request: object, completions: readonly string[] = []) => {
+      const line = { line: 'encode', name: 'encode', version: 1, slots, free: 20, is_shared: true }
+      const lines = [{ ...line, max: 100, max_per_key: 100, breaker_failures: 5, ...request }]
+      const shared = { owner: randomUUID(), leaseMs: 15_000, mayStartSuspect: true }
+      return claim<ClaimedItem>(db, JOB_TABLE, { ...shared, slots, lines, completions })
     }
-    const runTwoJobs = async (): Promise<void> => {
-      const { timersFromMs } = await poll(db, JOB_TABLE, SWEEP)
-      const { fromMs } = await readPage(0)
-      await measure('enqueue', () => holdfast.in(db).jobs.enqueueMany(encode, entries(2)))
+    const runJobs = async (): Promise<void> => {
+      const { timersFromMs, firstTurns, nowMs } = await poll(db, JOB_TABLE, SWEEP)
+      const cursors = { from_ms: firstTurns[0]?.firstMs ?? nowMs, leases_from_ms: timersFromMs }
+      await measure('enqueue', () => holdfast.in(db).jobs.enqueueMany(encode, entries(3)))
       await db.query(insert('scheduled', '0').replace('2000', '1'))
       await measure('poll', () => poll(db, JOB_TABLE, { ...SWEEP, fromMs: timersFromMs }))
-      const { accounts } = await measure('turns', () => readPage(fromMs))
-      const { items } = await measure('claim', () => claimTwo(accounts, timersFromMs))
-      const [one, other] = items.map((each) =>
+      const { items } = await measure('claim', () => claimJobs(3, cursors))
+      const [one, other, third] = items.map((each) =>
         Object.assign(each, { progress: null, commits: 0, leaseMs: 15_000 }),
       )
-      assert.ok(one && other)
+      assert.ok(one && other && third)
       assert.deepEqual(await measure('renew', () => renew(db, JOB_TABLE, [one], 1)), [
         { state: 'held', wakes: 0 },
       ])
       await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))
       await measure('release', () => release(db, 'job', other, { status: 'failed' }))
-      await measure('wake', () =>
-        recordOutcomes(db, 'job', [
-          { queue, outcomes: [{ scope: '', hasSucceeded: true, failures: 0 }] },
-        ]),
+      const ended = [{ scope: '', has_succeeded: true, failures: 0 }]
+      const { completed } = await measure('complete and wake', () =>
+        claimJobs(0, { ...cursors, ended }, [toCompletion(third, null)]),
       )
+      assert.deepEqual(completed, [1])
     }
 
-    await runTwoJobs()
-    // A backlog of a newer version is passed over once, a part in each claim.
+    await runJobs()
+    // A backlog of a newer version is not read.
     await db.query(`update hf.job set status = 'completed' where status = 'ready'`)
+    await db.query('delete from hf.job_turn')
     await db.query(INSERT_NEWER, [], LONG)
-    let claims = 0
-    for (
-      let page = await readPage(0);
-      page.accounts.length > 0 && claims < 9;
-      page = await readPage(0)
-    ) {
-      assert.deepEqual((await claimTwo(page.accounts, Infinity)).items, [])
-      claims += 1
-    }
-    assert.equal(claims, 2)
-    await runTwoJobs()
+    await runJobs()
     await db.query('delete from hf.job where version = 2')
     for (const status of ['ready', 'scheduled']) await db.query(insert(status, '1 hour'), [], LONG)
     await db.query(insert('ready', '1 hour', 'n'), [], LONG)
     await db.query(insert('ready', '1 hour', `''`, 'n'), [], LONG)
     await measure('sweep', () => poll(db, JOB_TABLE, SWEEP))
-    await runTwoJobs()
+    await runJobs()
     await dump.query('begin isolation level repeatable read; select 1')
     await db.query(insert('scheduled', '-1 hour'), [], LONG)
     for (const status of ['ready', 'running', 'completed'])
       await db.query('update hf.job set status = $1 where wake_at < now()', [status], LONG)
     // The snapshot also keeps the turns, which have been taken before the margin for commits.
-    for (const table of ['job_account_turn', 'job_key_turn'])
-      await db.query(`delete from hf.${table}`)
+    await db.query('delete from hf.job_turn')
     await db.query('select pg_sleep(2)')
-    await runTwoJobs()
+    await runJobs()
 
     assert.deepEqual(excessive, [])
   })

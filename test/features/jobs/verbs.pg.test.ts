@@ -219,7 +219,7 @@ test('a transaction publishes the progress before it', async () => {
 const findTables = (key: string) =>
   queryOnce(
     environment.DATABASE_URL,
-    ['breaker', 'start', 'key_turn']
+    ['breaker', 'start', 'turn']
       .map((name) => `select '${name}' from hf.job_${name} as t where t::text like '%${key}%'`)
       .join(' union '),
   )

@@ -41,7 +41,7 @@ test('the default grows for each perInstance, and a given limit replaces the def
 for (const jobConcurrency of [2, 8])
   test(`names take turns beside one that hangs, with ${jobConcurrency} slots`, async () => {
     const started: string[] = []
-    const stuck = job({ name: 'stuck', run: hang })
+    const stuck = job({ name: 'stuck', concurrency: { perInstance: jobConcurrency - 1 }, run: hang })
     const others = ['a', 'b', 'c'].map((name) => job({ name, run: () => void started.push(name) }))
     await using rig = await startCountedWorker([stuck, ...others], { jobConcurrency })
     await rig.jobs.enqueueMany(stuck, entries(10))

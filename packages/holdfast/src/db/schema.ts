@@ -7,9 +7,9 @@
  *
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
-import { readFileSync } from 'node:fs'
 import type { Migration } from './migrations/migration.ts'
 import { queueSql } from './queue/migrations.ts'
+import { readSql } from './read-sql.ts'
 import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
@@ -35,7 +35,7 @@ comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> f
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
 const QUEUE = queueSql('waiting_event')
-const EVENT_FUNCTIONS = readFileSync(new URL('./queue/events.sql', import.meta.url), 'utf8')
+const EVENT_FUNCTIONS = readSql(new URL('./queue/events.sql', import.meta.url))
 
 /** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
 export const CORE_MIGRATIONS_MIN = 5

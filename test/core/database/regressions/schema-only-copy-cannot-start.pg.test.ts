@@ -206,7 +206,7 @@ describe('an emptied schema', { concurrency: 4 }, () => {
     const url = await copyOfWorker()
     await (await startGreeter(url)).drain()
 
-    await queryOnce(url, 'drop function hf.add_job_turns() cascade')
+    await queryOnce(url, 'drop function hf.job_add_turns() cascade')
 
     await assertRefused(url, /the trigger hf.job.work_\w+ is missing/)
   })

@@ -42,9 +42,9 @@ for (const transport of TRANSPORTS)
       handled,
       range(60).map((n) => `doc.${n} user${n}`),
     )
-    // Each claim of the key follows a new turn.
+    // Each claim of the key follows a new pair of turns.
     const { rows } = await rig.db.query<{ turns: number }>(
-      'select last_value::int as turns from hf.waiting_event_key_turn_id_seq',
+      'select last_value::int / 2 as turns from hf.waiting_event_turn_id_seq',
     )
     assert.ok(Number(rows[0]?.turns) <= 6, `${rows[0]?.turns} claims`)
   })

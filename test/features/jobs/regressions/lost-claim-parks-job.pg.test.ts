@@ -7,7 +7,7 @@ import type { VirtualProcess } from '../../../conformance/work-queue/virtual-tim
 import { postgres } from '../../../support/databases.ts'
 import { jobDriver } from '../driver.ts'
 
-const CLAIM = /new_account_turns/
+const CLAIM = /hf\.job_claim\(/
 const reset = () => Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' })
 
 /** Loses the response to the next statement that matches. */
@@ -75,14 +75,11 @@ test('a lost claim costs a job with one attempt nothing', async (t) => {
   assert.deepEqual(rows, [])
 })
 
-test('a claim under a shared limit loses the response to its commit', async () => {
+test('a claim under a shared limit loses its response', async () => {
   const work = { retry: { maxAttempts: 1 }, concurrency: { max: 1 } }
   await using rig = await WorkRig.open(postgres, jobDriver(), work)
   const { process } = rig.workers[0] ?? assert.fail()
-  process.intercept = (text, send) => {
-    if (CLAIM.test(text)) loseResponse(process, /^commit/im)
-    return send()
-  }
+  loseResponse(process, CLAIM)
   await rig.enqueue('a')
   await rig.assertItem('a', 'running')
   rig.assertStarted('')

@@ -60,8 +60,8 @@ function declare(shards: readonly string[], onSweep = async () => {}): WalletSys
   }
 }
 
-const IS_AT_REST = `select exists (select from hf.job_key_turn where held_by is not null)
-  and not exists (select from hf.job_key_turn where held_by is null) and not exists (select from hf.job where status = 'running')`
+const IS_AT_REST = `select exists (select from hf.job_turn where held_by is not null)
+  and not exists (select from hf.job_turn where held_by is null and not has_keys) and not exists (select from hf.job where status = 'running')`
 
 for (const method of ['held', 'logical'] as const)
   test(`after a ${method} move, ready jobs get their turns at the rate that was set`, async () => {

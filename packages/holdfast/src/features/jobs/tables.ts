@@ -1,12 +1,12 @@
 /**
  * The tables in which jobs are stored.
  */
-import { readFileSync } from 'node:fs'
 import {
   attemptColumnsSql,
   BUCKET_COLUMN,
   type Migration,
   queueSql,
+  readSql,
   WORK_COLUMNS,
   workTablesSql,
 } from '../../db/index.ts'
@@ -261,7 +261,7 @@ comment on column hf.job_worker.limits is 'The limits of each name, with which o
 `
 
 const QUEUE = queueSql('job')
-const FUNCTIONS = readFileSync(new URL('./functions.sql', import.meta.url), 'utf8')
+const FUNCTIONS = readSql(new URL('./functions.sql', import.meta.url))
 
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
