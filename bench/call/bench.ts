@@ -61,21 +61,17 @@ export const call: Benchmark = {
 }
 
 /** The two processes of one subject. */
-export interface Pair {
+interface Pair {
   readonly server: Child
   readonly client: Child
 }
 
 /** Starts the server and the client of the named subject. */
-export async function startPair(
-  resources: AsyncDisposableStack,
-  name: string,
-  flags?: readonly string[],
-): Promise<Pair> {
+async function startPair(resources: AsyncDisposableStack, name: string): Promise<Pair> {
   const extra = name.endsWith('mutual TLS') ? [await createCertificates(resources)] : []
   if (name.endsWith('telemetry')) extra.push(await startCollector(resources))
   const start = (file: string, ...args: readonly string[]): Promise<Child> =>
-    startChild(resources, new URL(file, import.meta.url), [name, ...args, ...extra], flags)
+    startChild(resources, new URL(file, import.meta.url), [name, ...args, ...extra])
   const server = await start('./server.ts')
   const client = await start('./client.ts', String(valueOf(await server.run('port'), 'port')))
   return { server, client }

@@ -5,7 +5,6 @@
 import { runCallers } from '../method/callers.ts'
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
-import { memoryUsage } from '../method/usage.ts'
 import { request } from './request.ts'
 
 type Call = () => Promise<unknown>
@@ -25,7 +24,6 @@ serve({
     return runCallers(call, callers, () => performance.now() >= endMs)
   },
   callTimes: (callers = 1, calls = 0) => runCallers(call, callers, (started) => started >= calls),
-  memory: async () => memoryUsage(),
 })
 
 /** Imports only the code under test. */

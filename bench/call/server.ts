@@ -5,7 +5,7 @@
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
 import { freePort } from '../method/port.ts'
-import { cpuUs, memoryUsage } from '../method/usage.ts'
+import { cpuUs } from '../method/usage.ts'
 
 const [, , name = '', certs] = process.argv
 const port = await startServer()
@@ -13,7 +13,6 @@ const port = await startServer()
 serve({
   port: async () => ({ port }),
   cpu: async () => ({ cpuUs: cpuUs() }),
-  memory: async () => memoryUsage(),
 })
 
 /** Imports only the code under test. Returns the port. */

@@ -1,20 +1,19 @@
 /**
  * `jobs`: commits an order together with a job, which then writes one shipment to the same database.
  *
- * It shows whether a service slows down with a long queue or an old snapshot. `../queue` compares the job queues.
+ * It compares a service with DBOS. `../queue` compares the job queues.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PRODUCERS } from '../events/pipeline.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { connected, runMaintenance, startPostgres } from '../method/postgres.ts'
+import { runMaintenance, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 
 const BURST_MS = 1_500
-const JOBS_UNDER_SNAPSHOT = 100_000
 /** DBOS marks its jobs as complete after the last handler has run. */
 const CLEANUP_MS = 50
 
@@ -24,13 +23,7 @@ export const jobs: Benchmark = {
   metrics: [{ name: 'rate', unit: 'jobs/s, end to end', better: 'higher' }, ...cpuMetrics('job')],
   samplesPerRound: 1,
   usesPeers: true,
-  subjects: [
-    subject('dbos', 'peer'),
-    subject('holdfast', 'other'),
-    subject('holdfast, million waiting', 'other'),
-    subject('holdfast, 10,000 tenants waiting', 'other'),
-    subject('holdfast, old snapshot', 'other'),
-  ],
+  subjects: [subject('dbos', 'peer'), subject('holdfast', 'other')],
 }
 
 function subject(name: string, role: Role): Subject {
@@ -47,13 +40,7 @@ function subject(name: string, role: Role): Subject {
         await runMaintenance(url)
         if (role === 'peer') child.suspend()
       }
-      const hasSnapshot = name.includes('old snapshot')
-      if (hasSnapshot) {
-        const holder = resources.adopt(await connected(url), (client) => client.end())
-        await holder.query('begin isolation level repeatable read read only; select 1')
-      }
       await warmUpByCount(burst)
-      if (hasSnapshot) await child.run('runUntil', JOBS_UNDER_SNAPSHOT, BURST_MS)
       await finishLoad()
       return async () => {
         child.resume()

@@ -17,25 +17,11 @@ const completed = new EventCounter()
 const startQueue = await loadSubject()
 const queue = await startQueue({ source: url, target: url }, () => completed.increment())
 
-serve({
-  burst: (ms = 0) => sendBurst(queue, completed, ms),
-
-  /** Sends bursts until this many jobs have completed since the start. */
-  async runUntil(jobs = 0, burstMs = 0) {
-    while (completed.count < jobs) await sendBurst(queue, completed, burstMs)
-    return {}
-  },
-})
+serve({ burst: (ms = 0) => sendBurst(queue, completed, ms) })
 
 /** Imports only the code under test. */
 async function loadSubject(): Promise<StartQueue> {
-  if (name.startsWith('holdfast')) {
-    const { holdfastQueue } = await import('./holdfast.ts')
-    return holdfastQueue(
-      name.includes('million') ? 1e6 : name.includes('tenants') ? 3e5 : 0,
-      name.includes('tenants') ? 10_000 : 0,
-    )
-  }
+  if (name === 'holdfast') return (await import('./holdfast.ts')).holdfastQueue
   await execute(url, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
   return loadPeer('events.js', 'pipelines', name)
 }

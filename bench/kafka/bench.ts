@@ -1,8 +1,5 @@
-/**
- * `kafka`: the workload of `events` through one Kafka broker, and the memory of a consumer that is far behind.
- */
-import { Admin } from '@platformatic/kafka'
-import { KafkaCluster, runKafkaClass } from '../../test/support/kafka-server.ts'
+/** `kafka`: the workload of `events` through one Kafka broker. */
+import { KafkaCluster } from '../../test/support/kafka-server.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
@@ -11,10 +8,8 @@ import { canReadServerCpu, cpuMetrics, measureCpu, readServerCpuUs } from '../me
 import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 
 const WORKER = new URL('../events/worker.ts', import.meta.url)
-const LAG_WORKER = new URL('./lag.ts', import.meta.url)
 
 const BURST_MS = 2_000
-const MEASURED_MESSAGES = 20_000
 
 /** The benchmark of Kafka. */
 export const kafka: Benchmark = {
@@ -23,7 +18,6 @@ export const kafka: Benchmark = {
     { name: 'rate', unit: 'events/s, end to end', better: 'higher' },
     ...cpuMetrics('event'),
     { name: 'kafkaUs', unit: 'µs of CPU per event, Kafka', better: 'lower' },
-    { name: 'memoryMb', unit: 'MB of live heap and buffers', better: 'lower' },
   ],
   samplesPerRound: 1,
   usesPeers: false,
@@ -31,8 +25,6 @@ export const kafka: Benchmark = {
     pipeline('holdfast', 'other'),
     pipeline('holdfast, batch subscription', 'other'),
     pipeline('hand-written outbox', 'baseline'),
-    lagging(40_000),
-    lagging(1_000_000),
   ],
 }
 
@@ -74,32 +66,4 @@ function pipeline(name: string, role: Role): Subject {
 function readKafkaCpuUs(cluster: KafkaCluster): number {
   if (!canReadServerCpu) return Number.NaN
   return cluster.servers.reduce((sum, { pid }) => sum + readServerCpuUs(pid), 0)
-}
-
-function lagging(messages: number): Subject {
-  return {
-    name: `lag of ${messages.toLocaleString('en-US')}`,
-    role: 'other',
-    async start(resources) {
-      const { cluster, postgres } = await getServers(resources)
-      const topic = `lag${messages}`
-      const admin = new Admin({ clientId: topic, bootstrapBrokers: cluster.brokers })
-      await admin.createTopics({ topics: [topic], partitions: 4, replicas: 1 })
-      await admin.close()
-      await runKafkaClass(
-        [
-          'org.apache.kafka.tools.ConsoleProducer',
-          `--bootstrap-server=${cluster.brokers.join()}`,
-          `--topic=${topic}`,
-        ],
-        `"${'x'.repeat(100)}"\n`.repeat(messages),
-      )
-      return async () => {
-        await using own = new AsyncDisposableStack()
-        const args = [cluster.url, await postgres.fresh(topic), topic]
-        const child = await startChild(own, LAG_WORKER, args, ['--expose-gc'])
-        return await child.run('consume', MEASURED_MESSAGES)
-      }
-    },
-  }
 }

@@ -1,5 +1,4 @@
-/** Reads the CPU time and memory usage of the current process. */
-import type { Sample } from './benchmark.ts'
+/** Reads the CPU time of the current process. */
 
 /** The number of bytes in a mebibyte. */
 export const MIB = 1_048_576
@@ -8,11 +7,4 @@ export const MIB = 1_048_576
 export function cpuUs(): number {
   const { user, system } = process.cpuUsage()
   return user + system
-}
-
-/** Returns heap and resident memory in bytes. Collects garbage first if Node runs with `--expose-gc`. */
-export function memoryUsage(): Sample {
-  globalThis.gc?.()
-  const { heapUsed, rss } = process.memoryUsage()
-  return { heapUsed, rss }
 }

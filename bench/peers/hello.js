@@ -1,5 +1,5 @@
 /**
- * The peers of the `startup`, `memory` and `library` benchmarks: a service with one route that uses PostgreSQL.
+ * The peers of the `startup` and `memory` benchmarks: a service with one route that uses PostgreSQL.
  * Argument: the framework's name. Environment: `DATABASE_URL`. Sends its port to the parent process.
  */
 import { Pool } from 'pg'
@@ -19,26 +19,8 @@ async function listen(work) {
   return server.address().port
 }
 
-const greet = () => ({ hello: 'world' })
-
 const starters = {
   'node:http': () => listen(hello),
-
-  async 'pg-boss'() {
-    const { PgBoss } = await import('pg-boss')
-    const boss = await new PgBoss(process.env.DATABASE_URL).start()
-    await boss.createQueue('welcome')
-    await boss.work('welcome', async () => {})
-    return listen(() => boss.send('welcome', {}).then(greet))
-  },
-
-  async dbos() {
-    const { DBOS } = await import('@dbos-inc/dbos-sdk')
-    const welcome = DBOS.registerWorkflow(async () => {}, { name: 'welcome' })
-    DBOS.setConfig({ name: 'hello', systemDatabaseUrl: process.env.DATABASE_URL })
-    await DBOS.launch()
-    return listen(() => DBOS.startWorkflow(welcome)().then(greet))
-  },
 
   async fastify() {
     const { fastify } = await import('fastify')

@@ -4,21 +4,22 @@
  * Running the TypeScript sources instead would add type stripping to the startup time.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { ROOT, RUNTIME_PACKAGE_DIR } from '../method/paths.ts'
-import { listDependencies, resolvePackage } from './footprint.ts'
 
-/** Builds, packs and unpacks the package. Returns its directory and the path of the compiled `program`. */
-export function installRuntimePackage(
-  resources: AsyncDisposableStack,
-  program = 'hello.ts',
-): {
-  readonly packageDir: string
-  readonly main: string
-} {
+/** Builds, packs and unpacks the package. Returns the path of the compiled `hello.ts`. */
+export function installRuntimePackage(resources: AsyncDisposableStack): string {
   const project = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
   resources.defer(() => rmSync(project, { recursive: true, force: true }))
   const packageDir = join(project, 'node_modules', 'holdfast')
@@ -35,16 +36,18 @@ export function installRuntimePackage(
   )
   const tarball = join(project, output.trim().split('\n').at(-1) ?? '')
   execute(packageDir, 'tar', '-xzf', tarball, '--strip-components=1')
-  for (const name of listDependencies(packageDir)) {
+  const { dependencies } = JSON.parse(readFileSync(join(packageDir, 'package.json'), 'utf8'))
+  for (const name of Object.keys(dependencies)) {
     const link = join(project, 'node_modules', name)
+    const nested = join(RUNTIME_PACKAGE_DIR, 'node_modules', name)
     mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(resolvePackage(name, RUNTIME_PACKAGE_DIR), link)
+    symlinkSync(existsSync(nested) ? nested : join(ROOT, 'node_modules', name), link)
   }
 
   const main = join(project, 'hello.mjs')
-  const source = readFileSync(new URL(program, import.meta.url), 'utf8')
+  const source = readFileSync(new URL('hello.ts', import.meta.url), 'utf8')
   writeFileSync(main, stripTypeScriptTypes(source))
-  return { packageDir, main }
+  return main
 }
 
 function execute(cwd: string, command: string, ...args: readonly string[]): string {

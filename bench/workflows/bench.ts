@@ -14,12 +14,11 @@ import {
   type Subject,
   valueOf,
 } from '../method/benchmark.ts'
-import { type Child, FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
+import { type Child, startChild } from '../method/child.ts'
 import { connected, startPostgres } from '../method/postgres.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
-import { MIB } from '../method/usage.ts'
 import { warmUp } from '../method/warm-up.ts'
-import { addSleepingWorkflows, countCommits, takeEffectCount } from './database.ts'
+import { countCommits, takeEffectCount } from './database.ts'
 import { CONCURRENCY, EFFECTS_TABLE, STEPS, type Workload } from './engine.ts'
 import { startRestate, type StartServer, startTemporal } from './servers.ts'
 
@@ -40,19 +39,17 @@ export const workflows: Benchmark = {
     ...costMetrics('local'),
     { name: 'callsRate', unit: 'workflows/s with calls', better: 'higher' },
     ...costMetrics('calls'),
-    { name: 'heapMib', unit: 'MiB of heap after garbage collection', better: 'lower' },
   ],
   samplesPerRound: 1,
   usesPeers: true,
   subjects: [
-    subject('temporal', 'peer', { startServer: startTemporal }),
-    subject('restate', 'peer', { startServer: startRestate }),
+    subject('temporal', 'peer', startTemporal),
+    subject('restate', 'peer', startRestate),
     subject('dbos', 'peer'),
     subject('openworkflow', 'peer'),
     subject('holdfast', 'other'),
     subject('holdfast, defer', 'other'),
     subject('holdfast, SDK steps', 'other'),
-    subject('holdfast, a million sleeping', 'other', { sleeping: 1_000_000 }),
   ],
 }
 
@@ -71,14 +68,7 @@ interface Processes {
   readonly servers: readonly { readonly pid: number }[]
 }
 
-function subject(
-  name: string,
-  role: Role,
-  {
-    startServer,
-    sleeping = 0,
-  }: { readonly startServer?: StartServer; readonly sleeping?: number } = {},
-): Subject {
+function subject(name: string, role: Role, startServer?: StartServer): Subject {
   return {
     name,
     role,
@@ -90,9 +80,8 @@ function subject(
       await client.query(EFFECTS_TABLE)
       const endpoint = await startChild(resources, ENDPOINT, [])
       const origin = `http://127.0.0.1:${valueOf(await endpoint.run('address'), 'port')}`
-      const flags = [...FIXED_HEAP_FLAGS, '--expose-gc']
       const args = [name, url, origin, String(server?.port ?? 0)]
-      const worker = await startChild(resources, WORKER, args, flags)
+      const worker = await startChild(resources, WORKER, args)
       const servers = server === undefined ? [postgres] : [postgres, server]
       const processes = { worker, endpoint, client, servers }
       for (const workload of WORKLOADS) {
@@ -101,7 +90,6 @@ function subject(
           `  warm-up ${LABELS[workload]}: ${rates.map(Math.round).join(', ')} workflows/s`,
         )
       }
-      if (sleeping > 0) await addSleepingWorkflows(client, sleeping)
       return async () => {
         const samples: Sample[] = []
         for (const workload of WORKLOADS) {
@@ -109,8 +97,7 @@ function subject(
           await measure(processes, workload, 100)
           samples.push(prefixSample(workload, await measure(processes, workload, BURST_MS)))
         }
-        const heapMib = valueOf(await worker.run('memory'), 'heapUsed') / MIB
-        return Object.assign({ heapMib }, ...samples)
+        return Object.assign({}, ...samples)
       }
     },
   }

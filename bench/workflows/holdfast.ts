@@ -33,7 +33,6 @@ const orders = contract('orders', {
   deferred: start,
   calls: start,
   sdk: start,
-  sleeping: start,
 })
 
 const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
@@ -83,21 +82,14 @@ const sdk = workflow(orders, noMigrations, {
   },
 })
 
-const sleeping = workflow(orders, noMigrations, {
-  ...common,
-  name: 'sleeping',
-  run: (w) => w.sleep('pause', '24h'),
-})
-
 const ordersService = service(orders, noMigrations, {
   uses: [toProvider],
-  workflows: [local, deferred, calls, sdk, sleeping],
+  workflows: [local, deferred, calls, sdk],
   handlers: {
     local: async ({ workflows, input }) => void (await workflows.start(local, input)),
     deferred: async ({ workflows, input }) => void (await workflows.start(deferred, input)),
     calls: async ({ workflows, input }) => void (await workflows.start(calls, input)),
     sdk: async ({ workflows, input }) => void (await workflows.start(sdk, input)),
-    sleeping: async ({ workflows, input }) => void (await workflows.start(sleeping, input)),
   },
 })
 
@@ -108,7 +100,7 @@ const providerService = service(provider, noMigrations, {
 
 type Caller = (id: string, step: string) => Promise<unknown>
 
-/** Starts the service, and one workflow that sleeps for a day. */
+/** Starts the service. */
 export async function startHoldfast(
   options: EngineOptions,
   variant: Writes | 'sdk',
@@ -135,7 +127,6 @@ export async function startHoldfast(
     },
   })
   await host.start()
-  await post(host, '/orders/sleeping', { id: 'original' })
   const run = (path: string) => async (id: string) => {
     const { promise, resolve } = Promise.withResolvers<void>()
     onCompleted.set(id, resolve)

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
-import { cpuUs, memoryUsage } from '../method/usage.ts'
+import { cpuUs } from '../method/usage.ts'
 import { CONCURRENCY, POOL_SIZE, type StartEngine, type Workload } from './engine.ts'
 
 const [, , name = '', databaseUrl = '', endpointOrigin = '', serverPort] = process.argv
@@ -25,7 +25,6 @@ const engine = name.startsWith('holdfast')
 serve({
   local: (ms = 0) => burst('local', ms),
   calls: (ms = 0) => burst('calls', ms),
-  memory: async () => memoryUsage(),
 })
 
 /** Starts a workflow whenever one completes, for `ms`, and then waits for the last ones. */

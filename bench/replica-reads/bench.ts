@@ -6,7 +6,7 @@ import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 const WARM_UP_READS = 2_000
 const SAMPLE_READS = 500
 
-/** The benchmark of the position token's cost. The target is at most 1.3 times the baseline. */
+/** The benchmark of the position token's cost. */
 export const replicaReads: Benchmark = {
   description: 'one query at a time on a replica that has caught up',
   metrics: [{ name: 'latencyUs', unit: 'µs per query', better: 'lower' }],

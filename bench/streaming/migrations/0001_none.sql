@@ -1,2 +1,0 @@
--- The routes use no table of their own.
-select 1;
