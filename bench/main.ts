@@ -5,18 +5,21 @@ import { parseArgs } from 'node:util'
 import { benchmarks } from './benchmarks.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { enableProfiling } from './method/child.ts'
+import { describeTargets } from './method/page.ts'
 import { ROOT } from './method/paths.ts'
 import { installPeers } from './method/peers.ts'
 import { renderText, toJson } from './method/report.ts'
 import { saveRun } from './method/results.ts'
 import { runRounds, selectSubjects } from './method/rounds.ts'
+import { acceptanceTargets, targets } from './targets.ts'
 
 const ROUNDS = 5
 const ROUNDS_MAX = 100
 const USAGE =
-  'Usage: npm run bench -- NAME... [--only TEXT]... [--rounds N] [--json] [--save] [--profile]'
+  'Usage: npm run bench -- NAME... [--acceptance] [--only TEXT]... [--rounds N] [--json] [--save] [--profile]'
 
 const options = parseOptionsOrExit()
+const verdicts: string[] = []
 for (const [name, benchmark] of options.selected) {
   try {
     await runBenchmark(name, benchmark)
@@ -26,6 +29,7 @@ for (const [name, benchmark] of options.selected) {
     process.exitCode = 1
   }
 }
+if (options.acceptance && !options.json) console.log(`All targets:\n${verdicts.join('\n')}`)
 
 async function runBenchmark(name: string, benchmark: Benchmark): Promise<void> {
   if (benchmark.usesPeers) installPeers()
@@ -38,6 +42,12 @@ async function runBenchmark(name: string, benchmark: Benchmark): Promise<void> {
     `\n${name}: ${benchmark.description}\nA ratio above 1 is better than the reference.\n`,
   )
   console.log(`${renderText(run)}\n`)
+  const lines = describeTargets(
+    targets.filter((target) => target.benchmark === name),
+    run,
+  )
+  for (const line of lines) console.log(line)
+  verdicts.push(...lines)
   if (profileDir !== undefined) {
     const files = readdirSync(profileDir).toSorted()
     if (files.length === 0) throw new Error(`The ${name} benchmark does not support --profile.`)
@@ -66,6 +76,7 @@ function parseOptions() {
   const { positionals, values } = parseArgs({
     allowPositionals: true,
     options: {
+      acceptance: { type: 'boolean', default: false },
       only: { type: 'string', multiple: true, default: [] },
       rounds: { type: 'string', default: String(ROUNDS) },
       json: { type: 'boolean', default: false },
@@ -77,20 +88,39 @@ function parseOptions() {
   if (!Number.isInteger(rounds) || rounds < 1 || rounds > ROUNDS_MAX) {
     throw new Error(`--rounds must be an integer from 1 to ${ROUNDS_MAX}, not '${values.rounds}'.`)
   }
-  if (values.save && (values.only.length > 0 || values.profile || rounds < ROUNDS)) {
-    throw new Error(`--save needs at least ${ROUNDS} rounds, without --only or --profile.`)
+  if (values.acceptance && values.only.length > 0) {
+    throw new Error('--acceptance selects the subjects, so it cannot be combined with --only.')
   }
-  const allNames = [...benchmarks.keys()]
+  if (
+    values.save &&
+    (values.acceptance || values.only.length > 0 || values.profile || rounds < ROUNDS)
+  ) {
+    throw new Error(
+      `--save needs at least ${ROUNDS} rounds, without --acceptance, --only or --profile.`,
+    )
+  }
+  const allNames = [...benchmarks.keys()].filter(
+    (name) => !values.acceptance || listAcceptanceSubjects(name).length > 0,
+  )
   const names = (positionals.length === 0 ? ['all'] : positionals).flatMap((pattern) => {
     const matches = allNames.filter((name) => pattern === 'all' || matchesGlob(name, pattern))
     return matches.length > 0 ? matches : pattern
   })
   const selected = names.map((name) => {
     const benchmark = benchmarks.get(name)
-    if (benchmark === undefined) {
+    if (benchmark === undefined || !allNames.includes(name)) {
       throw new Error(`Unknown benchmark '${name}'. Benchmarks: ${allNames.join(', ')}.`)
     }
-    return [name, selectSubjects(benchmark, values.only)] as const
+    const filters = values.acceptance ? listAcceptanceSubjects(name) : values.only
+    return [name, selectSubjects(benchmark, filters)] as const
   })
   return { ...values, rounds, selected }
+}
+
+function listAcceptanceSubjects(name: string): readonly string[] {
+  return acceptanceTargets
+    .filter(({ benchmark }) => benchmark === name)
+    .flatMap(({ subject, reference }) =>
+      typeof reference === 'object' ? [subject, reference.subject] : [subject],
+    )
 }

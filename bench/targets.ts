@@ -1,5 +1,6 @@
 /** The performance targets. Each is a ratio within one run, because an absolute time would depend on the machine. */
 import type { Target } from './method/page.ts'
+import { PREVIOUS } from './method/previous-release.ts'
 
 type Options = Partial<Pick<Target, 'metric' | 'subject'>>
 
@@ -25,6 +26,27 @@ function target(
 const START = { metric: 'p50Ms' }
 const LOCAL_STEPS = { metric: 'localRate' }
 
+/** What the next release must reach. These need no peer, and `--acceptance` measures only them. */
+export const acceptanceTargets: readonly Target[] = [
+  target('drain', 'Rate', PREVIOUS, { atLeast: 1.4 }),
+  target('drain-write', 'Rate', PREVIOUS, { atLeast: 1.15 }),
+  target('job-latency-delay', 'Median time to start', PREVIOUS, { atMost: 0.45 }, START),
+  ...['key per job', 'tenant per job'].map((kind) =>
+    target(
+      'job-workers',
+      `Rate of 12 workers with a ${kind}`,
+      `${kind}, 1`,
+      { atLeast: 8 },
+      { subject: `${kind}, 12` },
+    ),
+  ),
+  ...['job-workers-slow-commit', 'enqueue', 'events'].map((benchmark) =>
+    target(benchmark, 'Rate', PREVIOUS, { atLeast: 1 }),
+  ),
+  target('workflows', 'Rate of local steps', PREVIOUS, { atLeast: 1 }, LOCAL_STEPS),
+  target('workflows', 'Rate of calls', PREVIOUS, { atLeast: 1 }, { metric: 'callsRate' }),
+]
+
 /** The targets, in the order in which `targets.md` lists them. */
 export const targets: readonly Target[] = [
   ...['drain'].flatMap((benchmark) => [
@@ -36,13 +58,5 @@ export const targets: readonly Target[] = [
   target('workflows', 'Rate of local steps', 'dbos', { atLeast: 2 }, LOCAL_STEPS),
   target('workflows', 'Rate of local steps', 'restate', { atLeast: 1 }, LOCAL_STEPS),
   target('workflows', 'Rate of local steps', 'openworkflow', { atLeast: 1 }, LOCAL_STEPS),
-  ...['key per job', 'tenant per job'].map((kind) =>
-    target(
-      'job-workers',
-      'Rate of 12 workers',
-      `${kind}, 1`,
-      { atLeast: 8 },
-      { subject: `${kind}, 12` },
-    ),
-  ),
+  ...acceptanceTargets,
 ]

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { runMaintenance, startPostgres } from '../method/postgres.ts'
+import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { type Burst, rampUp, warmUpByCount } from '../method/warm-up.ts'
 import { PRODUCERS } from './pipeline.ts'
@@ -35,6 +36,7 @@ export const events: Benchmark = {
     subject('pg-transactional-outbox', 'peer'),
     subject('pg-boss', 'peer'),
     subject('graphile-worker', 'peer'),
+    subject(PREVIOUS, 'other'),
     subject('holdfast', 'other'),
     subject('holdfast, defer', 'other'),
     subject('holdfast, batch subscription', 'other'),
@@ -51,7 +53,7 @@ function subject(name: string, role: Role): Subject {
     async start(resources) {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const urls = [await postgres.fresh('source'), await postgres.fresh('target')]
-      const child = await startChild(resources, WORKER, [name, ...urls])
+      const child = await startChild(resources, WORKER, [name, ...urls], releaseFlags(name))
       const burst: Burst = (ms) => child.run('burst', ms)
       const finishLoad = async (): Promise<void> => {
         await sleep(CLEANUP_MS)

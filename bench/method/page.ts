@@ -98,6 +98,13 @@ function renderComparison(
   })
 }
 
+/** Returns a line for each target that the run has measured. */
+export function describeTargets(targets: readonly Target[], run: Run): readonly string[] {
+  return targets
+    .filter((target) => evaluate(target, run) !== undefined)
+    .map((target) => renderRow(target, run))
+}
+
 function renderRow(target: Target, run: Run | undefined): string {
   const { benchmark, description, bound, reference } = target
   const limit = 'atLeast' in bound ? `≥ ${bound.atLeast}` : `≤ ${bound.atMost}`

@@ -60,7 +60,7 @@ test('a value that is not a finite number fails the run', async () => {
   await assert.rejects(run, /'a' reported ms = NaN/)
 })
 
-test('--only selects subjects by substring and rejects a filter that matches none', () => {
+test('--only selects subjects by name or substring, and rejects a filter that matches none', () => {
   const all = benchmark(
     ['holdfast', 'holdfast, telemetry', 'fastify'].map((name) => subject(name, [])),
   )
@@ -68,5 +68,6 @@ test('--only selects subjects by substring and rejects a filter that matches non
   const names = selectSubjects(all, ['hold']).subjects.map(({ name }) => name)
 
   assert.deepEqual(names, ['holdfast', 'holdfast, telemetry'])
+  assert.equal(selectSubjects(all, ['holdfast']).subjects.length, 1)
   assert.throws(() => selectSubjects(all, ['hold', 'koa']), /'koa' matches no subject/)
 })

@@ -78,16 +78,24 @@ async function withSubjectName<T>({ name }: Subject, work: () => Promise<T>): Pr
   }
 }
 
-/** Keeps the subjects whose name contains one of the filters. @throws if a filter matches no subject */
+/**
+ * Keeps the subjects that match one of the filters. A filter matches the subject with exactly that name, or else all
+ * whose name contains it.
+ *
+ * @throws if a filter matches no subject
+ */
 export function selectSubjects(benchmark: Benchmark, filters: readonly string[]): Benchmark {
   if (filters.length === 0) return benchmark
   const names = benchmark.subjects.map(({ name }) => name)
-  for (const filter of filters) {
-    if (names.some((name) => name.includes(filter))) continue
+  const selected = filters.flatMap((filter) => {
+    const matches = names.includes(filter)
+      ? [filter]
+      : names.filter((name) => name.includes(filter))
+    if (matches.length > 0) return matches
     throw new Error(`--only '${filter}' matches no subject. Subjects: ${names.join('; ')}.`)
+  })
+  return {
+    ...benchmark,
+    subjects: benchmark.subjects.filter(({ name }) => selected.includes(name)),
   }
-  const subjects = benchmark.subjects.filter(({ name }) =>
-    filters.some((filter) => name.includes(filter)),
-  )
-  return { ...benchmark, subjects }
 }

@@ -3,7 +3,7 @@ import type { Benchmark } from '../method/benchmark.ts'
 import { drain } from './drain.ts'
 import { enqueue } from './enqueue.ts'
 import { jobLatency } from './latency.ts'
-import { jobWorkers } from './scale-out.ts'
+import { jobWorkers, jobWorkersSlowCommit } from './scale-out.ts'
 
 const POOLER = { hasPooler: true }
 const DELAY = { delayMs: 20 }
@@ -22,4 +22,5 @@ export const queueBenchmarks: Readonly<Record<string, Benchmark>> = {
   'job-latency-pooler': jobLatency(POOLER),
   'job-latency-delay': jobLatency(DELAY),
   'job-workers': jobWorkers,
+  'job-workers-slow-commit': jobWorkersSlowCommit,
 }

@@ -11,7 +11,8 @@ import {
   valueOf,
 } from '../method/benchmark.ts'
 import { type Child, startChild } from '../method/child.ts'
-import { execute, startPostgres } from '../method/postgres.ts'
+import { execute, type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
 import { cpuMetrics } from '../method/server-cpu.ts'
 import { type Settings, WORKER_POOL_SIZE } from './library.ts'
 
@@ -83,6 +84,7 @@ function queueRoles({ hasPooler, commitMs }: Variant): Readonly<Record<string, R
   return {
     'pg-boss': 'peer',
     'graphile-worker': 'peer',
+    [PREVIOUS]: 'other',
     holdfast: 'other',
     ...(!hasPooler && !commitMs && { bullmq: 'other' }),
   }
@@ -94,10 +96,7 @@ async function deploy(
   subject: string,
   { hasPooler = false, delayMs = 0, commitMs = 0, writesRow = false }: Variant,
 ): Promise<Deployment> {
-  const postgres = resources.adopt(
-    await startPostgres([`commit_delay=${1_000 * commitMs}`, 'commit_siblings=0']),
-    (server) => server.stop(),
-  )
+  const postgres = await startQueueServer(resources, commitMs)
   const directUrl = await postgres.fresh('shop')
   await execute(directUrl, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
   const pooler = hasPooler ? resources.use(await startPooler(directUrl)) : undefined
@@ -126,9 +125,24 @@ async function deploy(
     directUrl,
     servers: [postgres, pooler, redis].filter((server) => server !== undefined),
     startProducer: ({ isDelayed }) =>
-      startChild(resources, PRODUCER, [JSON.stringify(isDelayed ? delayed : local)]),
-    startWorker: () => startChild(resources, WORKER, [JSON.stringify(delayed)]),
+      startChild(
+        resources,
+        PRODUCER,
+        [JSON.stringify(isDelayed ? delayed : local)],
+        releaseFlags(subject),
+      ),
+    startWorker: () =>
+      startChild(resources, WORKER, [JSON.stringify(delayed)], releaseFlags(subject)),
   }
+}
+
+/** Starts PostgreSQL, with `commitMs` added to each flush of its log. */
+export async function startQueueServer(
+  resources: AsyncDisposableStack,
+  commitMs: number,
+): Promise<PostgresServer> {
+  const settings = [`commit_delay=${1_000 * commitMs}`, 'commit_siblings=0']
+  return resources.adopt(await startPostgres(settings), (server) => server.stop())
 }
 
 /** By default, starts PgBouncer 1.24, which supports prepared statements. */

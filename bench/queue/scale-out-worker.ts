@@ -9,17 +9,16 @@ import { EventCounter } from '../events/counter.ts'
 import { serve } from '../method/child.ts'
 import { execute } from '../method/postgres.ts'
 
-/** Jobs per worker. The first ones reopen connections, and the last ones are too few to occupy every worker. */
-const JOBS = { first: 20, measured: 60, last: 20 }
+/** Unmeasured jobs per worker. The first ones reopen connections, and the last ones are too few to occupy every worker. */
+const JOBS = { first: 20, last: 20 }
 
 const [, , kind = '', workersText = '', url = '', directUrl = ''] = process.argv
 const workers = Number(workersText)
-const backlog = workers * (JOBS.first + JOBS.measured + JOBS.last)
 const hasKeys = kind === 'key per job'
 const tenant = kind === 'tenant per job' ? 'id::text' : "''"
 
-/** It uses SQL, because `enqueueMany` enqueues for one tenant, and only the jobs of a service accept one. */
-const INSERT_BACKLOG = `
+/** It uses SQL, because `enqueueMany` sends a statement for each tenant. */
+const insertBacklog = (backlog: number): string => `
   insert into hf.job (name, tenant, account, key, id, status, input, wake_at, retention_ms)
   select 'ship', ${tenant}, ${tenant}, ${hasKeys ? 'id::text' : "''"}, id, 'ready', to_json(id), clock_timestamp(), 1e9
   from (select gen_random_uuid() as id from generate_series(1, ${backlog})) as ids;
@@ -42,12 +41,13 @@ await migrator.drain()
 await Promise.all(Array.from({ length: workers }, () => start(url)))
 
 serve({
-  async drain() {
+  async drain(jobsPerWorker = 0) {
+    const backlog = workers * (JOBS.first + jobsPerWorker + JOBS.last)
     started = new EventCounter()
-    await execute(directUrl, INSERT_BACKLOG)
+    await execute(directUrl, insertBacklog(backlog))
     await started.waitFor(workers * JOBS.first)
     const [before, startMs] = [started.count, performance.now()]
-    await started.waitFor(workers * (JOBS.first + JOBS.measured))
+    await started.waitFor(workers * (JOBS.first + jobsPerWorker))
     const rate = (1_000 * (started.count - before)) / (performance.now() - startMs)
     await started.waitFor(backlog)
     return { rate }

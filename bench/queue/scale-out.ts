@@ -5,35 +5,68 @@
  */
 import type { Benchmark, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
-import { startPostgres } from '../method/postgres.ts'
-import { addDelay } from './deployment.ts'
+import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
+import { addDelay, startQueueServer } from './deployment.ts'
 
 const WORKER = new URL('./scale-out-worker.ts', import.meta.url)
 const DELAY_MS = 50
+const COMMIT_MS = 5
 
-/** The benchmark of twelve workers against one. */
-export const jobWorkers: Benchmark = {
-  description: `1 or 12 workers drain no-op jobs of one type, with ${DELAY_MS} ms per round trip`,
-  metrics: [{ name: 'rate', unit: 'jobs/s', better: 'higher' }],
-  samplesPerRound: 1,
-  usesPeers: false,
-  subjects: ['plain', 'key per job', 'tenant per job'].flatMap((kind) => [
-    subject(kind, 1),
-    subject(kind, 12),
-  ]),
+interface Setup {
+  readonly kind: string
+  readonly workers: number
+  /** The number of measured jobs. */
+  readonly jobsPerWorker: number
+  readonly delayMs?: number
+  readonly commitMs?: number
 }
 
-function subject(kind: string, workers: number): Subject {
+/** The benchmark of twelve workers against one. */
+export const jobWorkers: Benchmark = compare(
+  `1 or 12 workers drain no-op jobs of one type, with ${DELAY_MS} ms per round trip`,
+  ['plain', 'key per job', 'tenant per job'].flatMap((kind) => {
+    const setup = { kind, workers: 12, jobsPerWorker: 200, delayMs: DELAY_MS }
+    return [
+      subject(`${kind}, 1`, { ...setup, workers: 1 }),
+      subject(`${kind}, 12`, setup),
+      subject(`${kind}, 12, ${PREVIOUS}`, setup),
+    ]
+  }),
+)
+
+/** The benchmark that shows whether the claims of one type wait for each other's commits. */
+export const jobWorkersSlowCommit: Benchmark = compare(
+  `12 workers drain no-op jobs of one type, with ${COMMIT_MS} ms per commit`,
+  [PREVIOUS, 'holdfast'].map((name) =>
+    subject(name, { kind: 'plain', workers: 12, jobsPerWorker: 500, commitMs: COMMIT_MS }),
+  ),
+)
+
+function compare(description: string, subjects: readonly Subject[]): Benchmark {
   return {
-    name: `${kind}, ${workers}`,
+    description,
+    metrics: [{ name: 'rate', unit: 'jobs/s', better: 'higher' }],
+    samplesPerRound: 1,
+    usesPeers: false,
+    subjects,
+  }
+}
+
+function subject(
+  name: string,
+  { kind, workers, jobsPerWorker, delayMs = 0, commitMs = 0 }: Setup,
+): Subject {
+  return {
+    name,
     role: 'other',
     async start(resources) {
-      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+      const postgres = await startQueueServer(resources, commitMs)
       const directUrl = await postgres.fresh('shop')
-      const url = await addDelay(resources, directUrl, DELAY_MS)
-      const child = await startChild(resources, WORKER, [kind, String(workers), url, directUrl])
-      await child.run('drain')
-      return () => child.run('drain')
+      const url = await addDelay(resources, directUrl, delayMs)
+      const args = [kind, String(workers), url, directUrl]
+      const child = await startChild(resources, WORKER, args, releaseFlags(name))
+      await child.run('drain', jobsPerWorker)
+      return () => child.run('drain', jobsPerWorker)
     },
   }
 }

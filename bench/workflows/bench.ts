@@ -16,6 +16,7 @@ import {
 } from '../method/benchmark.ts'
 import { type Child, startChild } from '../method/child.ts'
 import { connected, startPostgres } from '../method/postgres.ts'
+import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
 import { cpuMetrics, measureCpu } from '../method/server-cpu.ts'
 import { warmUp } from '../method/warm-up.ts'
 import { countCommits, takeEffectCount } from './database.ts'
@@ -47,6 +48,7 @@ export const workflows: Benchmark = {
     subject('restate', 'peer', startRestate),
     subject('dbos', 'peer'),
     subject('openworkflow', 'peer'),
+    subject(PREVIOUS, 'other'),
     subject('holdfast', 'other'),
     subject('holdfast, defer', 'other'),
     subject('holdfast, SDK steps', 'other'),
@@ -81,7 +83,7 @@ function subject(name: string, role: Role, startServer?: StartServer): Subject {
       const endpoint = await startChild(resources, ENDPOINT, [])
       const origin = `http://127.0.0.1:${valueOf(await endpoint.run('address'), 'port')}`
       const args = [name, url, origin, String(server?.port ?? 0)]
-      const worker = await startChild(resources, WORKER, args)
+      const worker = await startChild(resources, WORKER, args, releaseFlags(name))
       const servers = server === undefined ? [postgres] : [postgres, server]
       const processes = { worker, endpoint, client, servers }
       for (const workload of WORKLOADS) {

@@ -1,0 +1,14 @@
+/** Redirects every import of Holdfast's sources to the same file of the previous release. See `previous-release.ts`. */
+import { registerHooks } from 'node:module'
+import { pathToFileURL } from 'node:url'
+import { PREVIOUS_PACKAGE_DIR, RUNTIME_PACKAGE_DIR } from './paths.ts'
+
+const CURRENT_SOURCES = `${pathToFileURL(RUNTIME_PACKAGE_DIR).href}/src/`
+const PREVIOUS_SOURCES = `${pathToFileURL(PREVIOUS_PACKAGE_DIR).href}/src/`
+
+registerHooks({
+  resolve(specifier, context, nextResolve) {
+    const resolved = nextResolve(specifier, context)
+    return { ...resolved, url: resolved.url.replace(CURRENT_SOURCES, PREVIOUS_SOURCES) }
+  },
+})

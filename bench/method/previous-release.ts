@@ -1,0 +1,38 @@
+/**
+ * Makes the previous release a subject. It runs the same benchmark code as the current version, but its processes load
+ * the release's sources, which come from the repository's history. The packed release would not be a fair reference,
+ * because it is bundled and the current version is not.
+ */
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { FIXED_HEAP_FLAGS } from './child.ts'
+import { PREVIOUS_PACKAGE_DIR, ROOT, RUNTIME_PACKAGE_DIR } from './paths.ts'
+
+/** The name of the subject. */
+export const PREVIOUS = 'holdfast 0.3'
+
+/** The commit from which `test/package/upgrade` also builds the release. A shallow clone lacks it. */
+const COMMIT = '103447cf2afd421a6309430fc3284acb739f3853'
+
+const HOOK = new URL('./previous-release-hook.ts', import.meta.url)
+
+/** Returns the flags for a subject's processes. They select the previous release if its name ends with `PREVIOUS`. */
+export function releaseFlags(subject: string): readonly string[] {
+  if (!subject.endsWith(PREVIOUS)) return FIXED_HEAP_FLAGS
+  extractRelease()
+  return [...FIXED_HEAP_FLAGS, '--import', HOOK.href]
+}
+
+function extractRelease(): void {
+  const modules = join(PREVIOUS_PACKAGE_DIR, 'node_modules')
+  if (existsSync(modules)) return
+  mkdirSync(PREVIOUS_PACKAGE_DIR, { recursive: true })
+  const archive = execFileSync('git', ['archive', `${COMMIT}:packages/holdfast`], {
+    cwd: ROOT,
+    maxBuffer: 1e8,
+  })
+  execFileSync('tar', ['-x'], { cwd: PREVIOUS_PACKAGE_DIR, input: archive })
+  // Both versions use the same dependencies.
+  symlinkSync(join(RUNTIME_PACKAGE_DIR, 'node_modules'), modules)
+}
