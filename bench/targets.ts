@@ -49,12 +49,17 @@ export const acceptanceTargets: readonly Target[] = [
 
 /** The targets, in the order in which `targets.md` lists them. */
 export const targets: readonly Target[] = [
-  ...['drain'].flatMap((benchmark) => [
+  ...['drain', 'drain-million'].flatMap((benchmark) => [
     target(benchmark, 'Rate', 'best peer', { atLeast: 0.6 }),
     target(benchmark, 'Rate', 'bullmq', { atLeast: 1.5 }),
   ]),
   target('drain-write', 'Rate', 'best peer', { atLeast: 0.45 }),
+  target('drain-write', 'Rate', 'graphile-worker, transaction', { atLeast: 1 }),
+  target('drain-write', 'Rate', 'pg-boss, transaction', { atLeast: 1 }),
   target('job-latency', 'Median time to start', 'best peer', { atMost: 1.3 }, START),
+  target('drain-default', 'Rate', 'best peer', { atLeast: 1 }),
+  target('drain-write-default', 'Rate', 'best peer', { atLeast: 1 }),
+  target('job-latency-default', 'Median time to start', 'best peer', { atMost: 1.1 }, START),
   target('workflows', 'Rate of local steps', 'dbos', { atLeast: 2 }, LOCAL_STEPS),
   target('workflows', 'Rate of local steps', 'restate', { atLeast: 1 }, LOCAL_STEPS),
   target('workflows', 'Rate of local steps', 'openworkflow', { atLeast: 1 }, LOCAL_STEPS),

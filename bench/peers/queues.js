@@ -1,5 +1,6 @@
 /** The peers of `enqueue`, `drain` and `job-latency`. Each is a `Library` (see `../queue/library.ts`). */
 import { Pool } from 'pg'
+import { inTransaction } from '../method/transaction.ts'
 import { TYPES, WORKER_POOL_SIZE } from '../queue/library.ts'
 
 /** Writes a shipment once, however often its job runs. */
@@ -7,6 +8,13 @@ const SHIP_ONCE = `
   with fresh as (insert into inbox values ($1) on conflict do nothing returning event_id)
   insert into shipments
   select event_id from fresh`
+
+/** The same with the statement of Holdfast's handler, in an ordinary transaction. */
+async function shipInTransaction(client, orderId) {
+  const run = (name, text) => client.query({ name, text, values: [orderId] })
+  const { rowCount } = await run('inbox', 'insert into inbox values ($1) on conflict do nothing')
+  if (rowCount === 1) await run('shipment', 'insert into shipments values ($1)')
+}
 
 const graphileWorker = {
   async startProducer({ directUrl }, direct) {
@@ -28,11 +36,17 @@ const graphileWorker = {
     }
   },
 
-  /** The settings are those of https://worker.graphile.org/docs/performance. */
+  /** The tuned settings are those of https://worker.graphile.org/docs/performance. */
   async startWorker(settings, onStarted) {
     process.env.NO_LOG_SUCCESS = '1'
     const { Logger, run } = await import('graphile-worker')
     const handle = createHandler(settings, onStarted)
+    const options = {
+      noHandleSignals: true,
+      logger: new Logger(() => () => {}),
+      taskList: Object.fromEntries(TYPES.map((type) => [type, handle])),
+    }
+    if (settings.usesDefaults) return run({ ...options, connectionString: settings.url })
     const pgPool = createPool(settings.url)
     if (settings.listenUrl) {
       // It has no option for this, and would otherwise poll.
@@ -41,22 +55,20 @@ const graphileWorker = {
         callback?.name === 'listenForChanges' ? direct.connect(callback) : connect(callback)
     }
     const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 }
-    await run({
+    return run({
+      ...options,
       pgPool,
-      noHandleSignals: true,
-      logger: new Logger(() => () => {}),
       preset: { worker: { ...batching, concurrentJobs: WORKER_POOL_SIZE - 1 } },
-      taskList: Object.fromEntries(TYPES.map((type) => [type, handle])),
     })
   },
 }
 
 const pgBoss = ({ notify = true, transactional = false }) => ({
-  async startProducer({ directUrl }, direct) {
+  async startProducer({ directUrl, usesDefaults }, direct) {
     const { PgBoss } = await import('pg-boss')
     const boss = new PgBoss({ connectionString: directUrl, supervise: false, schedule: false })
     await boss.start()
-    for (const type of TYPES) await boss.createQueue(type, { notify })
+    for (const type of TYPES) await boss.createQueue(type, usesDefaults ? {} : { notify })
     return {
       isTransactional: true,
       enqueue: (client, type, payload) => boss.send(type, payload, { db: toPgBossDb(client) }),
@@ -73,6 +85,12 @@ const pgBoss = ({ notify = true, transactional = false }) => ({
 
   async startWorker(settings, onStarted) {
     const { PgBoss } = await import('pg-boss')
+    const handle = createHandler(settings, onStarted)
+    if (settings.usesDefaults) {
+      const boss = await new PgBoss(settings.url).start()
+      for (const type of TYPES) await boss.work(type, ([{ data }]) => handle(data))
+      return
+    }
     const options = {
       connectionString: settings.url,
       max: WORKER_POOL_SIZE,
@@ -88,7 +106,6 @@ const pgBoss = ({ notify = true, transactional = false }) => ({
     if (transactional) options.max += TYPES.length
     const boss = new PgBoss({ ...options, useListenNotify: notify })
     await boss.start()
-    const handle = createHandler(settings, onStarted)
     const handleBatch = async (jobs, tx) => {
       if (!transactional) return void (await Promise.all(jobs.map(({ data }) => handle(data))))
       for (const { data } of jobs) onStarted(data)
@@ -108,11 +125,11 @@ const pgBoss = ({ notify = true, transactional = false }) => ({
 
 /** All types are named jobs in one queue. */
 const bullmq = {
-  async startProducer({ redisUrl }) {
+  async startProducer({ redisUrl, usesDefaults }) {
     const { Queue } = await import('bullmq')
     const queue = new Queue('jobs', {
       connection: { url: redisUrl },
-      defaultJobOptions: { removeOnComplete: true },
+      defaultJobOptions: usesDefaults ? {} : { removeOnComplete: true },
     })
     return {
       isTransactional: false,
@@ -121,6 +138,7 @@ const bullmq = {
         queue.addBulk(payloads.map((data) => ({ name, data }))),
       hasUnfinished: async () =>
         (await queue.getJobCountByTypes('waiting', 'active', 'failed')) > 0,
+      deleteFinished: () => queue.clean(0, 0, 'completed'),
     }
   },
 
@@ -129,7 +147,10 @@ const bullmq = {
     const handle = createHandler(settings, onStarted)
     // A worker fills its slots with one round trip each. One worker is fastest locally, and many are with a delay.
     const workers = settings.isDelayed ? 25 : 1
-    const options = { connection: { url: settings.redisUrl }, concurrency: 500 / workers }
+    const options = {
+      connection: { url: settings.redisUrl },
+      ...(!settings.usesDefaults && { concurrency: 500 / workers }),
+    }
     const start = () => new Worker('jobs', ({ data }) => handle(data), options).waitUntilReady()
     await Promise.all(Array.from({ length: workers }, start))
   },
@@ -137,17 +158,22 @@ const bullmq = {
 
 export const libraries = {
   'graphile-worker': graphileWorker,
+  'graphile-worker, transaction': graphileWorker,
   'pg-boss': pgBoss({}),
+  'pg-boss, transaction': pgBoss({}),
   'pg-boss, polling': pgBoss({ notify: false }),
   'pg-boss, shared transactions': pgBoss({ transactional: true }),
   bullmq,
 }
 
-function createHandler({ url, writesRow }, onStarted) {
+function createHandler({ subject, url, writesRow }, onStarted) {
   const pool = createPool(url)
+  const ship = subject.endsWith(', transaction')
+    ? (orderId) => inTransaction(pool, (client) => shipInTransaction(client, orderId))
+    : (orderId) => pool.query({ name: 'ship', text: SHIP_ONCE, values: [orderId] })
   return async (payload) => {
-    onStarted(payload)
-    if (writesRow) await pool.query({ name: 'ship', text: SHIP_ONCE, values: [payload.orderId] })
+    await onStarted(payload)
+    if (writesRow) await ship(payload.orderId)
   }
 }
 

@@ -14,25 +14,17 @@ import { type Child, startChild } from '../method/child.ts'
 import { execute, type PostgresServer, startPostgres } from '../method/postgres.ts'
 import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
 import { cpuMetrics } from '../method/server-cpu.ts'
-import { type Settings, WORKER_POOL_SIZE } from './library.ts'
+import { type Settings, type Variant, WORKER_POOL_SIZE } from './library.ts'
 
 const PROXY = new URL('../method/delay-proxy.ts', import.meta.url)
 const PRODUCER = new URL('./producer.ts', import.meta.url)
 const WORKER = new URL('./worker.ts', import.meta.url)
 
-/** How a variant differs from no-op jobs on a direct connection to a local server. */
-export interface Variant {
-  readonly hasPooler?: boolean
-  /** Added to each round trip. */
-  readonly delayMs?: number
-  /** Added to each flush of PostgreSQL's log. Concurrent commits share a flush, as they do on a slow disk. */
-  readonly commitMs?: number
-  readonly writesRow?: boolean
-}
-
 /** The running servers of a subject. The producer creates the queue's tables, so it must start first. */
 export interface Deployment {
   readonly directUrl: string
+  /** True for pg-boss with its defaults, which starts one job of each type every two seconds, and so needs fewer jobs. */
+  readonly pollsSlowly: boolean
   /** The processes whose CPU time is counted. The delay proxy is not among them. */
   readonly servers: readonly { readonly pid: number }[]
   startProducer(options: { readonly isDelayed: boolean }): Promise<Child>
@@ -71,8 +63,9 @@ export function compareQueues(variant: Variant, workload: Workload): Benchmark {
 }
 
 /** Returns the end of a benchmark's description. */
-function describeVariant({ hasPooler, delayMs, commitMs }: Variant): string {
+function describeVariant({ hasPooler, delayMs, commitMs, usesDefaults }: Variant): string {
   return [
+    usesDefaults ? ', with default settings' : '',
     hasPooler ? ', through PgBouncer' : '',
     delayMs ? `, with ${delayMs} ms per round trip` : '',
     commitMs ? `, with ${commitMs} ms per commit` : '',
@@ -91,11 +84,12 @@ function queueRoles({ hasPooler, commitMs }: Variant): Readonly<Record<string, R
 }
 
 /** Starts the servers that a subject needs in a variant. */
-async function deploy(
+export async function deploy(
   resources: AsyncDisposableStack,
   subject: string,
-  { hasPooler = false, delayMs = 0, commitMs = 0, writesRow = false }: Variant,
+  variant: Variant,
 ): Promise<Deployment> {
+  const { hasPooler = false, delayMs = 0, commitMs = 0, usesDefaults = false } = variant
   const postgres = await startQueueServer(resources, commitMs)
   const directUrl = await postgres.fresh('shop')
   await execute(directUrl, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
@@ -107,13 +101,13 @@ async function deploy(
         )
       : undefined
   const local: Settings = {
+    ...variant,
     subject,
     url: pooler?.through(directUrl) ?? directUrl,
     directUrl,
     listenUrl: pooler && directUrl,
     redisUrl: redis?.url,
     isDelayed: false,
-    writesRow,
   }
   const delayed: Settings = {
     ...local,
@@ -123,6 +117,7 @@ async function deploy(
   }
   return {
     directUrl,
+    pollsSlowly: usesDefaults && subject === 'pg-boss',
     servers: [postgres, pooler, redis].filter((server) => server !== undefined),
     startProducer: ({ isDelayed }) =>
       startChild(

@@ -3,22 +3,31 @@ import assert from 'node:assert/strict'
 import type { Benchmark, Sample, Sampler } from '../method/benchmark.ts'
 import { execute, queryRows } from '../method/postgres.ts'
 import { measureCpu } from '../method/server-cpu.ts'
-import { compareQueues, type Deployment, type Variant } from './deployment.ts'
-import { TYPES } from './library.ts'
+import { compareQueues, type Deployment } from './deployment.ts'
+import { backlogTypes, type Variant } from './library.ts'
 
 /** A small backlog before each sample reopens the connections that a pool has closed meanwhile. */
-const RAMP_UP_JOBS_PER_TYPE = 5
+const RAMP_UP_JOBS = 150
+const SLOW_POLLER_JOBS_PER_TYPE = 4
+
+/** Further ways to write a row exactly once. They are not peers, so that each has its own ratio. */
+const WRITERS = {
+  'holdfast, defer': 'other',
+  'graphile-worker, transaction': 'other',
+  'pg-boss, transaction': 'other',
+  'pg-boss, shared transactions': 'other',
+} as const
 
 /** Returns the benchmark for one variant. */
 export function drain(jobsPerType: number, variant: Variant): Benchmark {
-  const backlog = `${jobsPerType} jobs of each of ${TYPES.length} types`
+  const types = variant.hasOneType ? 'one type' : `each of ${backlogTypes(variant).length} types`
+  const tenants = variant.tenants === 'one per job' ? ' with a tenant each' : ''
+  const backlog = `${jobsPerType} jobs of ${types}${tenants}`
   const work = variant.writesRow ? 'write a row exactly once' : 'do nothing'
   return compareQueues(variant, {
     description: `a worker completes ${backlog}, which ${work}`,
     metrics: [{ name: 'rate', unit: 'jobs/s', better: 'higher' }],
-    roles: variant.writesRow
-      ? { 'holdfast, defer': 'other', 'pg-boss, shared transactions': 'other' }
-      : {},
+    roles: variant.writesRow && !variant.usesDefaults ? WRITERS : {},
     start: (deployment) => start(deployment, variant, jobsPerType),
   })
 }
@@ -30,12 +39,13 @@ async function start(
 ): Promise<Sampler> {
   const producer = await deployment.startProducer({ isDelayed: false })
   const worker = await deployment.startWorker()
+  const typeCount = backlogTypes(variant).length
 
   const drainBacklog = async (
     perType: number,
     afterFill?: () => Promise<void>,
   ): Promise<Sample> => {
-    const count = perType * TYPES.length
+    const count = perType * typeCount
     await worker.run('begin')
     // Unlike a restart, this keeps the worker's connections open.
     worker.suspend()
@@ -53,10 +63,11 @@ async function start(
     return sample
   }
 
-  const measure: Sampler = () => drainBacklog(jobsPerType, () => vacuumTables(deployment.directUrl))
+  const size = deployment.pollsSlowly ? SLOW_POLLER_JOBS_PER_TYPE : jobsPerType
+  const measure: Sampler = () => drainBacklog(size, () => vacuumTables(deployment.directUrl))
   await measure()
   return async () => {
-    await drainBacklog(RAMP_UP_JOBS_PER_TYPE)
+    if (!deployment.pollsSlowly) await drainBacklog(RAMP_UP_JOBS / typeCount)
     return measure()
   }
 }

@@ -3,8 +3,8 @@ import { PRODUCERS } from '../events/pipeline.ts'
 import type { Benchmark, Sampler } from '../method/benchmark.ts'
 import { runMaintenance } from '../method/postgres.ts'
 import { measureCpu } from '../method/server-cpu.ts'
-import { compareQueues, type Deployment, type Variant } from './deployment.ts'
-import { TYPES } from './library.ts'
+import { compareQueues, type Deployment } from './deployment.ts'
+import { TYPES, type Variant } from './library.ts'
 
 const WARM_UP_ORDERS = 2_000
 /** PostgreSQL caches a statement's plan after five executions on a connection. */

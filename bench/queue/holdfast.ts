@@ -3,23 +3,24 @@ import assert from 'node:assert/strict'
 import { job } from 'holdfast'
 import { connect, startWorker } from 'holdfast/node'
 import { z } from 'zod'
-import { type Library, type Payload, type Settings, TYPES, WORKER_POOL_SIZE } from './library.ts'
+import { type Library, type OnStarted, type Settings, TYPES, WORKER_POOL_SIZE } from './library.ts'
 
 const producer = connect({ environment: {} })
 
 /** The worker holds as many jobs as Graphile Worker's local queue. */
 const FAST_SETTINGS = { concurrency: 500 }
 
-const Input = z.object({ orderId: z.string(), sentMs: z.number() })
+const Input = z.object({ orderId: z.string(), sentMs: z.number(), tenant: z.string().optional() })
 
-function declareJobs({ subject, writesRow }: Settings, onStarted: (payload: Payload) => void) {
+function declareJobs({ subject, writesRow, hasShortRetention }: Settings, onStarted: OnStarted) {
   const write = subject.endsWith('defer') ? 'defer' : 'query'
   return TYPES.map((name) =>
     job({
       name,
       input: Input,
+      ...(hasShortRetention && { retention: '30s' }),
       async run({ input, complete }) {
-        onStarted(input)
+        await onStarted(input)
         if (!writesRow) return undefined
         return complete(async ({ tx }) => {
           await tx[write]('insert into shipments values ($1)', [input.orderId])
@@ -29,21 +30,22 @@ function declareJobs({ subject, writesRow }: Settings, onStarted: (payload: Payl
   )
 }
 
-/** The subjects `holdfast` and `holdfast, defer`. */
+/** The subjects whose name begins with `holdfast`. */
 export const holdfast: Library = {
   async startProducer(settings, direct) {
-    const jobs = declareJobs(settings, () => {})
+    const jobs = declareJobs(settings, () => undefined)
     const migrator = await startWorker({ jobs, environment: { DATABASE_URL: settings.directUrl } })
     await migrator.drain()
     const jobOf = (type: string) =>
       jobs[TYPES.indexOf(type)] ?? assert.fail(`Unknown type '${type}'.`)
     return {
       isTransactional: true,
-      enqueue: (client, type, payload) => producer.in(client).jobs.enqueue(jobOf(type), payload),
+      enqueue: (client, type, payload) =>
+        producer.in(client).jobs.enqueue(jobOf(type), payload, { tenant: payload.tenant }),
       enqueueMany: (client, type, payloads) =>
         producer.in(client).jobs.enqueueMany(
           jobOf(type),
-          payloads.map((input) => ({ input })),
+          payloads.map((input) => ({ input, tenant: input.tenant })),
         ),
       hasUnfinished: async () =>
         (await direct.query("select from hf.job where status <> 'completed' limit 1")).rowCount ===
@@ -54,13 +56,13 @@ export const holdfast: Library = {
 
   startWorker: (settings, onStarted) =>
     startWorker({
-      ...FAST_SETTINGS,
+      ...(!settings.usesDefaults && FAST_SETTINGS),
       jobs: declareJobs(settings, onStarted),
       environment: {
         NODE_ENV: 'production',
         DATABASE_URL: settings.url,
         DATABASE_LISTEN_URL: settings.listenUrl,
-        HOLDFAST_DB_POOL_SIZE: String(WORKER_POOL_SIZE),
+        HOLDFAST_DB_POOL_SIZE: settings.usesDefaults ? undefined : String(WORKER_POOL_SIZE),
       },
     }),
 }

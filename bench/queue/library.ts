@@ -12,10 +12,34 @@ export const WORKER_POOL_SIZE = 25
 export interface Payload {
   readonly orderId: string
   readonly sentMs: number
+  /** The peers store it, but do not schedule by it. */
+  readonly tenant?: string | undefined
+}
+
+/** Called at the start of each job, which waits for the result before it does anything else. */
+export type OnStarted = (payload: Payload) => Promise<void> | undefined
+
+/** How a variant differs from no-op jobs in a tuned queue, on a direct connection to a local server. */
+export interface Variant {
+  readonly hasPooler?: boolean
+  /** Added to each round trip. */
+  readonly delayMs?: number
+  /** Added to each flush of PostgreSQL's log. Concurrent commits share a flush, as they do on a slow disk. */
+  readonly commitMs?: number
+  /** Whether each job inserts one shipment, exactly once. */
+  readonly writesRow?: boolean
+  /** Whether each queue has its default settings. */
+  readonly usesDefaults?: boolean
+  /** With `large and small`, the backlog belongs to the tenant `large`, and single jobs to `small`. */
+  readonly tenants?: 'one per job' | 'large and small'
+  /** Whether a backlog has only the first of the types. */
+  readonly hasOneType?: boolean
+  /** Whether Holdfast keeps a finished job for only 30 seconds. */
+  readonly hasShortRetention?: boolean
 }
 
 /** What a producer or a worker connects to, and what its jobs do. */
-export interface Settings {
+export interface Settings extends Variant {
   readonly subject: string
   /** The URL of PostgreSQL, which may lead through a pooler or a proxy. */
   readonly url: string
@@ -25,8 +49,6 @@ export interface Settings {
   readonly listenUrl: string | undefined
   readonly redisUrl: string | undefined
   readonly isDelayed: boolean
-  /** Whether each job inserts one shipment, exactly once. Otherwise jobs do nothing. */
-  readonly writesRow: boolean
 }
 
 /** The part of a queue that runs in a web process. */
@@ -45,8 +67,12 @@ export interface Producer {
 export interface Library {
   /** Also creates the queue's tables. `direct` connects to `settings.directUrl`. */
   startProducer(settings: Settings, direct: Pool): Promise<Producer>
-  /** Each job calls `onStarted` before it does anything else. */
-  startWorker(settings: Settings, onStarted: (payload: Payload) => void): Promise<unknown>
+  startWorker(settings: Settings, onStarted: OnStarted): Promise<unknown>
+}
+
+/** Returns the types that a backlog has. */
+export function backlogTypes({ hasOneType }: Variant): readonly string[] {
+  return hasOneType ? TYPES.slice(0, 1) : TYPES
 }
 
 /** Reads a monotonic clock that all processes of the machine share. */

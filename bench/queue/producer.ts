@@ -7,10 +7,18 @@ import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
 import { inTransaction } from '../method/transaction.ts'
 import { cpuUs } from '../method/usage.ts'
-import { loadLibrary, machineMs, type Settings, TYPES } from './library.ts'
+import {
+  backlogTypes,
+  loadLibrary,
+  machineMs,
+  type Payload,
+  type Settings,
+  TYPES,
+} from './library.ts'
 
 const INSERT_ORDER = "insert into orders values ($1, 'ada', 500)"
 const FINISH = { pollMs: 5, pollsMax: 10_000 }
+const BATCH_INTERVAL_MS = 10
 
 const settings: Settings = JSON.parse(process.argv[2] ?? '')
 const measured = new Pool({ connectionString: settings.url, max: PRODUCERS, idleTimeoutMillis: 0 })
@@ -27,9 +35,10 @@ let orders = 0
 async function placeOrder(pool: Pool): Promise<void> {
   const type = TYPES[(orders += 1) % TYPES.length] ?? ''
   const orderId = randomUUID()
+  const tenant = settings.tenants === 'large and small' ? 'small' : undefined
   const write = async (client: PoolClient): Promise<void> => {
     await client.query({ name: 'order', text: INSERT_ORDER, values: [orderId] })
-    await producer.enqueue(client, type, { orderId, sentMs: machineMs() })
+    await producer.enqueue(client, type, { orderId, sentMs: machineMs(), tenant })
   }
   if (producer.isTransactional) return inTransaction(pool, write)
   const client = await pool.connect()
@@ -49,6 +58,14 @@ async function placeOrders(
   return { rate: (1_000 * count) / (performance.now() - startMs), count, cpuUs: cpuUs() - beforeUs }
 }
 
+function createBatch(length: number): readonly Payload[] {
+  return Array.from({ length }, () => {
+    const orderId = randomUUID()
+    const tenant = settings.tenants && (settings.tenants === 'one per job' ? orderId : 'large')
+    return { orderId, sentMs: machineMs(), tenant }
+  })
+}
+
 serve({
   warmUp: (total = 0) => placeOrders(direct, (count) => count >= total),
   placeCount: (total = 0) => placeOrders(measured, (count) => count >= total),
@@ -62,17 +79,25 @@ serve({
     return { cpuUs: cpuUs() - beforeUs }
   },
 
+  /** Enqueues batches at fixed times, because a transaction for each job would take more CPU time than the worker. */
+  async enqueueAtRate(perSecond = 0, totalMs = 0) {
+    const size = Math.ceil((perSecond * BATCH_INTERVAL_MS) / 1_000)
+    const batches = Math.ceil((perSecond * totalMs) / 1_000 / size)
+    const send = async (index: number): Promise<void> => {
+      await sleep((1_000 * size * (index + 1)) / perSecond)
+      const [type, batch] = [TYPES[index % TYPES.length] ?? '', createBatch(size)]
+      await inTransaction(measured, (client) => producer.enqueueMany(client, type, batch))
+    }
+    await Promise.all(Array.from({ length: batches }, (_, index) => send(index)))
+    return { count: batches * size }
+  },
+
   /** Replaces the finished jobs with a backlog. */
   async fill(jobsPerType = 0) {
     await producer.deleteFinished?.()
     await inTransaction(direct, async (client) => {
-      for (const type of TYPES) {
-        const payloads = Array.from({ length: jobsPerType }, () => ({
-          orderId: randomUUID(),
-          sentMs: machineMs(),
-        }))
-        await producer.enqueueMany(client, type, payloads)
-      }
+      for (const type of backlogTypes(settings))
+        await producer.enqueueMany(client, type, createBatch(jobsPerType))
     })
     return {}
   },
