@@ -61,6 +61,7 @@ const TASKS: Readonly<Record<string, Task>> = {
 
   bench: withLibraries(`${NODE} --disable-warning=ExperimentalWarning bench/main.ts`),
   'bench citus': withLibraries(`${NODE} bench/citus/main.ts`),
+  'bench endurance': withLibraries(`${NODE} bench/queue/endurance.ts`),
   'bench event-counts': withLibraries(`${NODE} bench/events/counts.ts`),
   'bench page': withLibraries(`${NODE} bench/page.ts`),
 

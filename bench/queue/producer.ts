@@ -18,7 +18,7 @@ import {
 
 const INSERT_ORDER = "insert into orders values ($1, 'ada', 500)"
 const FINISH = { pollMs: 5, pollsMax: 10_000 }
-const BATCH_INTERVAL_MS = 10
+const BATCH_INTERVAL_MS = 50
 
 const settings: Settings = JSON.parse(process.argv[2] ?? '')
 const measured = new Pool({ connectionString: settings.url, max: PRODUCERS, idleTimeoutMillis: 0 })
