@@ -197,7 +197,7 @@ export async function claimEvent(
 ): Promise<ClaimedEvent> {
   const { rows } = await queryByIndex<ClaimedEvent>(database, {
     text: `update hf.waiting_event set status = 'running', owner = $3
-      from (select array['-infinity'::timestamptz] as ready_at, 1 as ordinality) as claim
+      from (select array[wake_at] as ready_at, 1 as ordinality from hf.waiting_event where id = hf.inbox_id($1, $2)) as claim
       where (name, tenant, id) = ($1, '', hf.inbox_id($1, $2))
       returning name, owner, account, key, ${WAITING_TABLE.claimedSql}`,
     params: [EDGE, id, owner],

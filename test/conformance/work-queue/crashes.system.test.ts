@@ -25,7 +25,8 @@ test('each job has one effect, and the limit of its key holds', async (context) 
   const read = async (text: string): Promise<unknown> =>
     Object.values((await queryOnce<object>(url, text))[0] ?? {})[0]
   await queryOnce(url, 'create table effect (id uuid, scope text, start_ms float8, end_ms float8)')
-  await using client = connect({ database: url })
+  const client = connect({ environment: { DATABASE_URL: url } })
+  context.after(() => client.close())
   let enqueued = 0
   const enqueue = async (): Promise<void> => {
     const entries = range(PER_BATCH).map((n) => ({

@@ -1,8 +1,8 @@
 /**
  * Reads Holdfast's own `.sql` files.
  *
- * Only a checkout runs this. The build replaces each call by the file's text (`tools/inline-sql.ts`), so the call must
- * have the form `readSql(new URL('./NAME.sql', import.meta.url))`.
+ * Only a checkout runs this. The build replaces each call by the file's text (`tools/inline-sql.ts`), so the
+ * argument must be a literal path, relative to `import.meta.url`.
  */
 import { readFileSync } from 'node:fs'
 
