@@ -77,7 +77,7 @@ export interface JobOptions<
    * Groups a tenant's jobs, for example by customer. The groups take turns, and `maxPerKey` and `breaker` apply
    * to each. It returns 1 to 255 characters, and is evaluated when the job is enqueued.
    *
-   * @defaultValue each account is one group
+   * @defaultValue each tenant, or else each user, is one group. Jobs without either share one
    */
   readonly key?: (input: StoredOutput<I>) => string
   /**
@@ -312,7 +312,7 @@ export function describeMissingRun(kind: 'job' | 'workflow', name: string): stri
 
 /** Checks the name, the schemas, the functions and the limits. */
 export function findJobProblem(declared: Job): string | undefined {
-  const { name, input, result = input, checkpoint = input, run, key, concurrency, rate } = declared
+  const { name, input, result = input, checkpoint = input, run, key, rate } = declared
   const problem =
     findNameProblem(name) ??
     findSchemaProblem('input', input) ??
@@ -325,6 +325,5 @@ export function findJobProblem(declared: Job): string | undefined {
     if (value !== undefined && typeof value !== 'function') return `${option} must be a function`
   if (rate !== undefined && (rate.max ?? rate.maxPerKey) === undefined)
     return 'rate needs `max` or `maxPerKey`'
-  const isPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
-  return isPerKey && (key ?? declared.principal) === undefined ? 'maxPerKey needs `key`' : undefined
+  return undefined
 }
