@@ -105,7 +105,7 @@ function Remaining({ override }: { override: Override }) {
 }
 
 function ClearButton({
-  override: { service, target, tenant, caller, subject },
+  override: { service, target, tenant, caller, subject, part, limits },
 }: {
   override: Override
 }) {
@@ -114,9 +114,10 @@ function ClearButton({
     <ConfirmButton
       label="Clear"
       title="Clear the override"
-      send={(reason) => request('POST /api/overrides/clear', { ...selector, reason })}
+      send={(reason) => request('POST /api/overrides/clear', { ...selector, only: part, reason })}
     >
-      {subject} will run as declared again. Work that has waited starts at full speed.
+      This ends the override of {subject}: <strong>{limits}</strong>. Work that has waited starts at
+      full speed, unless another override applies.
     </ConfirmButton>
   )
 }

@@ -59,6 +59,9 @@ export {
   OperatorOverrides,
   type OverrideLimits,
   type OverrideSelector,
-  selectorKey,
+  OVERRIDE_PARTS,
+  overrideKey,
+  type OverridePart,
+  partOf,
   unwrapOverride,
 } from './overrides.ts'

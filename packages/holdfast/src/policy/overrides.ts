@@ -25,7 +25,13 @@ export interface OverrideLimits {
   readonly deadlineMs?: number | undefined
 }
 
-/** What an override applies to. There is at most one override for each selector at a time. */
+/** The two overrides that a selector can have at a time. Each is set, cleared and expires without the other. */
+export const OVERRIDE_PARTS = ['pause', 'limits'] as const
+
+/** One of `OVERRIDE_PARTS`. */
+export type OverridePart = (typeof OVERRIDE_PARTS)[number]
+
+/** What an override applies to. */
 export interface OverrideSelector {
   /** Such as `orders>payments`. `docs/operate/overrides.md` lists the forms. */
   readonly target: string
@@ -38,6 +44,8 @@ export interface OverrideSelector {
 /** A temporary restriction that an operator has set. Times are in ms since the Unix epoch. */
 export interface OperatorOverride extends OverrideSelector {
   readonly id: string
+  /** What a stored change replaces. Without it, as in version 0.3, the change replaces both parts. */
+  readonly part?: OverridePart | null
   readonly limits: OverrideLimits
   readonly actor: string
   readonly reason: string
@@ -135,9 +143,9 @@ export class OperatorOverrides {
 
   /** Replaces all overrides. Those that remain keep their counts and their expiry. */
   replace(overrides: readonly ActiveOverride[]): void {
-    const known = new Map(this.#all.map((each) => [selectorKey(each.stored), each]))
+    const known = new Map(this.#all.map((each) => [overrideKey(each.stored), each]))
     this.#all = overrides.map((each) => {
-      const previous = known.get(selectorKey(each.stored)) ?? each
+      const previous = known.get(overrideKey(each.stored)) ?? each
       each.inFlight = previous.inFlight
       return previous.stored.id === each.stored.id ? previous : each
     })
@@ -233,7 +241,12 @@ export function describeLimits({
   return parts.filter(Boolean).join(', ')
 }
 
-/** Returns a key that is equal for equal selectors. */
-export function selectorKey({ target, tenant, caller }: OverrideSelector): string {
-  return JSON.stringify([target, tenant, caller])
+/** Returns the part that these limits set. */
+export function partOf({ pause }: OverrideLimits): OverridePart {
+  return pause === true ? 'pause' : 'limits'
+}
+
+/** Returns a key that is equal for overrides that replace each other. */
+export function overrideKey({ target, tenant, caller, part }: OperatorOverride): string {
+  return JSON.stringify([target, tenant, caller, part])
 }

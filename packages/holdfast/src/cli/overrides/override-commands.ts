@@ -38,6 +38,7 @@ export function addOverrideCommands(parent: Command): void {
     )
   addChange(parent, 'clear')
     .description('end an override before it expires')
+    .option('--only <part>', "'pause' or 'limits'; required if the target has both")
     .option(...REASON_OPTION)
     .action(async (target, folder, options) =>
       (await overrides()).runChange('clear', target, folder, options),

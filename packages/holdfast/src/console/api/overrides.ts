@@ -14,7 +14,10 @@ export interface OverrideRoutes {
     OverrideRef & { pause: boolean; yes: boolean } & Change,
     ChangeResult
   >
-  'POST /api/overrides/clear': Route<OverrideRef & Change, ChangeResult>
+  'POST /api/overrides/clear': Route<
+    OverrideRef & { only?: Override['part'] } & Change,
+    ChangeResult
+  >
 }
 
 /** Identifies an operator override. */
@@ -30,6 +33,8 @@ export interface Override extends Required<OverrideRef> {
   readonly id: string
   /** The target, tenant and caller as text. */
   readonly subject: string
+  /** A target can have one of each. */
+  readonly part: 'pause' | 'limits'
   readonly limits: string
   readonly actor: string
   readonly reason: string

@@ -5,7 +5,12 @@ import { FEATURES } from '../../features/index.ts'
 import { describeExposure, listOverrideTargets, NO_EXPIRY_MS } from '../../host/index.ts'
 import type { ServiceSnapshot } from '../../host/metrics/index.ts'
 import type { System } from '../../model/index.ts'
-import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
+import {
+  describeLimits,
+  describeSelector,
+  type OperatorOverride,
+  partOf,
+} from '../../policy/index.ts'
 import { isStoredSystem } from '../stored-system.ts'
 import type { OverrideRoutes, Override, OverrideTarget } from '../api/overrides.ts'
 import type { Gathered } from '../api/conventions.ts'
@@ -28,6 +33,7 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
         tenant: 'show',
         caller: 'show',
         subject: 'show',
+        part: 'show',
         limits: 'show',
         actor: 'show',
         reason: 'show',
@@ -59,7 +65,7 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
   },
   'POST /api/overrides/clear': {
     permission: 'change',
-    parameters: OVERRIDE,
+    parameters: [...OVERRIDE, 'only'],
     withoutPayloads: { message: 'show' },
     run: async (context, given) => {
       const { notes } = await change(context, given, 'overrides.clear')
@@ -104,6 +110,7 @@ function describe(service: string, override: OperatorOverride): Override {
     tenant,
     caller,
     subject: describeSelector(override),
+    part: partOf(override.limits),
     limits: describeLimits(override),
     actor,
     reason,

@@ -15,10 +15,12 @@ import {
   describeLimits,
   describeSelector,
   type OperatorOverride,
+  OVERRIDE_PARTS,
   type OverrideLimits,
+  type OverridePart,
   type OverrideSelector,
   parseAddressRange,
-  selectorKey,
+  partOf,
 } from '../../policy/index.ts'
 import type { Feature } from '../feature.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
@@ -77,7 +79,7 @@ export const overrideOperations = (
     [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
     (call) => set(call, features),
   ),
-  'overrides.clear': change(SELECTOR, clear),
+  'overrides.clear': change([...SELECTOR, 'only'], clear),
 })
 
 /** Returns the targets that are paused for all accounts. */
@@ -118,20 +120,20 @@ async function set(call: OperationCall, features: readonly Feature[]): Promise<O
 
   const state = await readState(call)
   assertRoom(state)
-  const previous = findInForce(state, selector)
+  const part = partOf(limits)
   const duration = forMs === Infinity ? 'until cleared' : `for ${parameters.text('for')}`
   const action = `${describeLimits({ ...selector, limits })} ${duration}`
-  const { override, notes } = await append(call, state, { selector, limits, forMs, action })
-  const replaced =
-    previous === undefined
-      ? []
-      : [`It replaces '${describeLimits(previous)}' by ${previous.actor}.`]
+  const { override, notes } = await append(call, state, { selector, part, limits, forMs, action })
+  const others = findInForce(state, selector).map(
+    (each) =>
+      `It ${each.part === part ? 'replaces' : 'keeps'} '${describeLimits(each)}' by ${each.actor}.`,
+  )
   const effect =
     (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
       ? []
       : [target.effect]
   const warning = exposure === undefined ? [] : [`Warning: ${exposure}.`]
-  return { override, notes: [...effect, ...warning, ...replaced, ...notes] }
+  return { override, notes: [...effect, ...warning, ...others, ...notes] }
 }
 
 function assertRoom({ changes, nowMs }: Log): void {
@@ -143,8 +145,8 @@ function assertRoom({ changes, nowMs }: Log): void {
 }
 
 /**
- * Sets an override that lasts until `null` clears it, in a transaction on a service's only database. Repeating a call
- * changes nothing, so an application can make it whenever it starts. `executor` must parse JSON.
+ * Sets an override that lasts until it is cleared, or clears one, in a transaction on a service's only database. Repeating
+ * a call changes nothing, so an application can make it whenever it starts. `executor` must parse JSON.
  *
  * @throws HF_USAGE (effect none)
  */
@@ -155,35 +157,61 @@ export async function setLastingOverride(
   operator: Operator,
 ): Promise<void> {
   const selector = { target: target.name, tenant, caller: '' }
-  const limits =
-    given === null
-      ? {}
-      : readLimits(new Parameters(given, ['pause', 'concurrency', 'rate']), target)
+  const { part, limits } =
+    given === null ? { part: null, limits: undefined } : readLasting(given, target)
   const stored = await readOverrideLog(executor)
   const log = { nowMs: stored.nowMs, changes: mergeChanges([stored]) }
-  const previous = findInForce(log, selector)
-  const text = describeLimits({ ...selector, limits })
-  const isInForce = previous?.endsAtMs === NO_EXPIRY_MS && describeLimits(previous) === text
-  if (given === null ? previous === undefined : isInForce) return
-  if (given !== null) assertRoom(log)
-  const [forMs, action] = given === null ? [0, 'clear'] : [Infinity, `${text} until cleared`]
-  for (const each of planChange(log, operator, { selector, limits, forMs, action }).statements)
+  const [previous] = findInForce(log, selector, part)
+  let next = clearing(selector, part)
+  if (limits !== undefined) {
+    const text = describeLimits({ ...selector, limits })
+    if (previous?.endsAtMs === NO_EXPIRY_MS && describeLimits(previous) === text) return
+    assertRoom(log)
+    next = { selector, part, limits, forMs: Infinity, action: `${text} until cleared` }
+  } else if (previous === undefined) return
+  for (const each of planChange(log, operator, next).statements)
     await executor.query(each.text, each.params)
+}
+
+/** Returns the part that a `WorkOverride` changes, and its new limits unless it clears that part. */
+function readLasting(
+  given: object,
+  target: Target,
+): { readonly part: OverridePart; readonly limits?: OverrideLimits } {
+  const parameters = new Parameters(given, ['pause', 'concurrency', 'rate'])
+  const isPause = parameters.flag('pause') !== undefined
+  const fields = Object.entries(given).filter(([, value]) => value !== undefined)
+  if (isPause ? fields.length > 1 : fields.length === 0)
+    throw usage('`override` takes either `pause`, or any of `concurrency` and `rate`')
+  const kept = fields.filter(([, value]) => value !== (isPause ? false : null))
+  const part = isPause ? 'pause' : 'limits'
+  if (kept.length === 0) return { part }
+  const changed = new Parameters(Object.fromEntries(kept), ['pause', 'concurrency', 'rate'])
+  return { part, limits: readLimits(changed, target) }
+}
+
+function clearing(selector: OverrideSelector, part: OverridePart | null): NewChange {
+  return { selector, part, limits: {}, forMs: 0, action: part ? `clear ${part}` : 'clear' }
 }
 
 /** The target need not be declared, because another release may have set the override. */
 async function clear(call: OperationCall): Promise<OverrideChange> {
   const selector = readSelector(call.parameters)
   const state = await readState(call)
-  const override = findInForce(state, selector)
+  const only = call.parameters.oneOf('only', OVERRIDE_PARTS) ?? null
+  const [override, second] = findInForce(state, selector, only)
+  if (second !== undefined)
+    throw usage(
+      `${describeSelector(selector)} has both a pause and limits. Choose one with \`--only pause\` or \`--only limits\``,
+    )
   // A shard that is down may be the only one that has the override.
   if (override === undefined && state.databases.length === call.databases.length) {
     const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
     throw usage(
-      `${describeSelector(selector)} has no override. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
+      `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
     )
   }
-  const cleared = await append(call, state, { selector, limits: {}, forMs: 0, action: 'clear' })
+  const cleared = await append(call, state, clearing(selector, only))
   return { ...cleared, override: override ?? cleared.override }
 }
 
@@ -212,12 +240,23 @@ async function readState({ databases }: OperationCall, sinceMs?: number): Promis
 function findInForce(
   { changes, nowMs }: Log,
   selector: OverrideSelector,
-): OperatorOverride | undefined {
-  return selectInForce(changes, nowMs).find((each) => selectorKey(each) === selectorKey(selector))
+  part: OverridePart | null = null,
+): readonly OperatorOverride[] {
+  return selectInForce(changes, nowMs).filter(
+    (each) => hasSelector(each, selector) && (part === null || each.part === part),
+  )
+}
+
+function hasSelector(
+  each: OverrideSelector,
+  { target, tenant, caller }: OverrideSelector,
+): boolean {
+  return each.target === target && each.tenant === tenant && each.caller === caller
 }
 
 interface NewChange {
   readonly selector: OverrideSelector
+  readonly part: OverridePart | null
   readonly limits: OverrideLimits
   readonly forMs: number
   readonly action: string
@@ -226,16 +265,17 @@ interface NewChange {
 function planChange(
   { changes, nowMs }: Log,
   operator: Operator,
-  { selector, limits, forMs, action }: NewChange,
+  { selector, part, limits, forMs, action }: NewChange,
 ): { readonly override: OperatorOverride; readonly statements: readonly Statement[] } {
   const { entryId: id, actor, reason = '' } = operator
   assert(id !== undefined, 'the registry gives each action an ID')
   // The change must come last even if a clock has moved backward.
-  const previous = changes.findLast((each) => selectorKey(each) === selectorKey(selector))
+  const previous = changes.findLast((each) => hasSelector(each, selector))
   const startsAtMs = Math.max(nowMs, (previous?.startsAtMs ?? 0) + 1)
   const override = {
     id,
     ...selector,
+    part,
     limits,
     actor,
     reason,

@@ -12,12 +12,13 @@ import {
   describeSelector,
   type OperatorOverride,
   type OperatorOverrides,
-  selectorKey,
+  overrideKey,
 } from '../../policy/index.ts'
 import { createLogger } from '../../telemetry/index.ts'
 import {
   appendStatement,
   FINGERPRINT_SQL,
+  groupChanges,
   mergeChanges,
   OVERRIDE_MS_MAX,
   OVERRIDE_TIMEOUT,
@@ -102,9 +103,9 @@ export class OverrideWatcher implements BackgroundWorker {
     const ids = new Set(own.changes.map(({ id }) => id))
     const all = mergeChanges([...this.#logs.values()])
     // An old change still matters if it begins or ends a pause without an expiry.
-    const latest = new Map(all.map((each) => [selectorKey(each), each]))
+    const groups = groupChanges(all)
     const inForce = [all, mergeChanges([own])].flatMap((each) => selectInForce(each, own.nowMs))
-    const deciding = new Set(inForce.map((each) => latest.get(selectorKey(each))?.id))
+    const deciding = new Set(inForce.map((each) => groups.get(overrideKey(each))?.at(-1)?.id))
     return all.filter(
       ({ id, startsAtMs }) =>
         !ids.has(id) && (startsAtMs > own.nowMs - OVERRIDE_MS_MAX || deciding.has(id)),

@@ -230,9 +230,9 @@ export interface JobChange<Options = never> {
 /** The `jobs` of a client that has no transaction. Each call commits by itself. */
 export interface JobClient extends JobWriter, JobWaiter {
   /**
-   * Pauses or limits a job until `null` clears that, as `holdfast overrides set` does. A name has one override, and one
-   * more for each tenant. Workers obey within about 3 seconds, and running jobs continue. Code that runs for a tenant
-   * sets that tenant's override.
+   * Pauses, resumes or limits a job, without an expiry. `{ pause: false }` keeps the limits, and `null` clears both the pause
+   * and the limits. Workers obey within about 3 seconds, and running jobs continue. Each tenant can have its own pause
+   * and limits as well, which code that runs for the tenant sets.
    *
    * @throws HF_USAGE (effect none) if a limit is not below the declared one, or after 1,000 changes within a day.
    */

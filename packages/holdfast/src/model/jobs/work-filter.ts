@@ -127,10 +127,13 @@ export interface WaitOptions extends TenantOption {
   readonly timeout?: Duration | undefined
 }
 
-/** Pauses a name, or limits each worker to a number of concurrent attempts or of starts per second. */
+/**
+ * Pauses or resumes a name, or limits each worker to a number of concurrent attempts or of starts per second. The two
+ * are independent. New limits replace both earlier limits, so `{ concurrency: null, rate: null }` removes them.
+ */
 export type WorkOverride =
-  | { readonly pause: true }
-  | { readonly concurrency?: number | undefined; readonly rate?: number | undefined }
+  | { readonly pause: boolean }
+  | { readonly concurrency?: number | null | undefined; readonly rate?: number | null | undefined }
 
 /** The options of `override`. */
 export interface OverrideOptions extends TenantOption {
