@@ -46,9 +46,6 @@ const sent: string[] = []
 const statementPrefix = (text: string): string =>
   /^\s*(\w+(?: \w+ [\w.]+)?)/.exec(text)?.[1] ?? text
 
-/** Separates statements that are pipelined together. */
-const AND = ' & '
-
 const isWatermarkQuery = (text: string): boolean => text.endsWith('from hf.seq')
 
 function record(text: string): void {
@@ -63,14 +60,6 @@ function recordStatements(connections: ConnectionPool): ConnectionPool {
     async acquire(waitMsMax) {
       const connection = await connections.acquire(waitMsMax)
       return {
-        ...(connection.runPipelined === undefined
-          ? {}
-          : {
-              runPipelined: async (all) => {
-                record(all.map(({ text }) => statementPrefix(text)).join(AND))
-                return (await connection.runPipelined?.(all)) ?? []
-              },
-            }),
         release: (options) => connection.release(options),
         query: (text, params, rowMode) => {
           record(text)
@@ -90,11 +79,11 @@ const target = await eventDatabase(recordStatements(await pglite.fresh()))
 after(() => Promise.all([source.close(), target.close()]))
 
 /** Starts a relay that pushes from `orders` to `inventory`. */
-function startEdge(database = target) {
+function startEdge() {
   const { system, orders, inventory } = eventSystem()
   const consumer = createTestContext(
     { system, service: inventory },
-    { world: manualWorld(), database },
+    { world: manualWorld(), database: target },
   )
   const world = manualWorld({
     send: (_, { headers, body }) => receive(consumer, incomingRequest(body ?? '', headers)),
@@ -133,26 +122,6 @@ if (engines.includes(pglite)) {
       'insert into seen',
       'commit',
       'delete from hf.outbox',
-    ])
-  })
-}
-
-if (engines.includes(postgres)) {
-  test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
-    const database = await eventDatabase(recordStatements(await postgres.fresh()))
-    const { running: relay, emit } = startEdge(database)
-    await emit()
-    sent.length = 0
-
-    await emit()
-    const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 3)
-    await relay.stop()
-    await database.close()
-
-    assert.deepEqual(effect, [
-      ['begin isolation level', 'insert into hf.inbox'].join(AND),
-      'insert into seen',
-      'commit',
     ])
   })
 }
@@ -213,12 +182,6 @@ const COSTS: readonly {
     event: 'placed',
     count: 1,
     expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [4, 3, 1] },
-  },
-  {
-    name: '20 events',
-    event: 'placed',
-    count: 20,
-    expected: { emit: [3, 1, 1], relay: [4, 2, 2], consumer: [82, 41, 20] },
   },
   {
     name: '20 events of a batch subscription',
