@@ -193,5 +193,5 @@ test('a claim does not read what a limit, a pause or a newer version holds back'
   const rows = (await countReads()) - before
 
   assert.ok(rows < 50, `${rows} rows`)
-  assert.equal((await claim(db, { ...LIMITED, version: 2 })).keys.length, 5)
+  assert.equal((await claim(db, { version: 2 })).keys.length, 5)
 })

@@ -94,19 +94,15 @@ class Comparison {
     changeModel()
     const started = new Set(this.#rig.takeStarted())
     this.#history.push(`${name}: ${[...started].join(' ')}`)
-    for (
-      let allowed = this.model.candidates();
-      allowed.length + started.size > 0;
-      allowed = this.model.candidates()
-    ) {
-      const [item]: ModelItem[] = [...started].flatMap((label) =>
-        allowed.filter((each) => each.label === label),
-      )
+    const together: ModelItem[] = []
+    while (started.size + this.model.candidates().length > 0) {
+      const allowed = this.model.candidates(together)
+      const item: ModelItem | undefined = allowed.find(({ label }) => started.delete(label))
       if (item === undefined)
         assert.fail(
           `expected one of [${allowed.map(({ label }) => label).join(' ')}] after:\n${this.#history.join('\n')}`,
         )
-      started.delete(item.label)
+      together.push(item)
       this.choices.push(allowed.length)
       this.model.start(item)
     }

@@ -72,9 +72,12 @@ export class QueueModel {
     this.#demoteHeld()
   }
 
-  /** Returns the items of which one has to start now. */
-  candidates(): ModelItem[] {
-    const open = [...this.ready].filter((item) => !this.#isHeld(item) && this.#hasSlot(item))
+  /**
+   * Returns the items of which one has to start now. An account takes its share of a claim at once, so with `together`,
+   * the items that other accounts have started in the same claim do not count against it.
+   */
+  candidates(together: readonly ModelItem[] = []): ModelItem[] {
+    const open = [...this.ready].filter((item) => !this.#isHeld(item) && this.#hasSlot(item, together))
     return open.filter((item, n) => !open.some((other, m) => this.#precedes(other, item, m < n)))
   }
 
@@ -86,10 +89,11 @@ export class QueueModel {
   }
 
   /** An account may have three quarters of the slots that the others are not using, and always one. */
-  #hasSlot(item: ModelItem): boolean {
+  #hasSlot(item: ModelItem, together: readonly ModelItem[]): boolean {
     const own = this.#runningOf(item).length
     const free = Math.min(this.#limits.perInstance, this.#limits.max ?? Infinity) - this.running.size
-    return free > 0 && own + 1 <= Math.max(1, 0.75 * (own + free))
+    const others = together.filter(({ account }) => account !== item.account).length
+    return free > 0 && own + 1 <= Math.max(1, 0.75 * (own + free + others))
   }
 
   #runningOf({ account }: ModelItem): ModelItem[] {

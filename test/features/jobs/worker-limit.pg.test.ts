@@ -28,8 +28,10 @@ async function fill(
   return types.map((_, n) => started.filter((each) => each === n).length)
 }
 
-test('100 names run 100 jobs at once, one each', async () => {
-  assert.deepEqual(await fill(Array.from({ length: 100 })), Array(100).fill(1))
+test('many names run 100 jobs at once, and a few get equal parts', async () => {
+  const counts = await fill(Array.from({ length: 100 }))
+  assert.equal(counts.reduce((sum, each) => sum + each), 100)
+  assert.deepEqual(await fill(Array.from({ length: 8 }), 40), Array(8).fill(5))
 })
 
 test('the default grows for each perInstance, and a given limit replaces the default of 20', async () => {

@@ -28,6 +28,8 @@ test("every function in Holdfast's schema sets its search path", async () => {
     select oid::regprocedure::text as name
     from pg_proc
     where pronamespace = 'hf'::regnamespace
+      -- The names in a body in standard SQL are resolved when it is created.
+      and prosqlbody is null
       and not exists (select from unnest(proconfig) as setting where setting like 'search_path=%')
     order by 1`)
 

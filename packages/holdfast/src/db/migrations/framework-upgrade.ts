@@ -9,6 +9,7 @@
  *   U2. The pause holds the migration lock, so more starting instances do not mean more attempts.
  *   U3. Each migration of existing tables commits alone, so that their locks do not add up.
  *   U4. The first tables of the core or of a feature commit together with their later migrations.
+ *   U5. No function that a migration has created depends on its caller's search path.
  */
 import { HoldfastError } from '../../base/errors/index.ts'
 import type { Database, Transaction } from '../database.ts'
@@ -24,12 +25,34 @@ import { limitLockWait, runScript } from './migration-script.ts'
 import { type FollowUp, StepRunner, type WithLock } from './migration-steps.ts'
 import { recordApplied } from './migration-table.ts'
 import { fileNameOf } from './migration.ts'
+import { SCHEMA_OID_SQL } from './schema-manifest.ts'
 
 const LOCK_WAIT_MS = 250
 const PAUSE_MS = 2_000
 const ATTEMPTS_MAX = 30
 
 const LOCK_NOT_AVAILABLE = '55P03'
+
+/**
+ * Another role could put a function on the caller's path that fits better than a built-in one (U5). A body in standard
+ * SQL needs no setting, because its names are resolved when it is created.
+ */
+const FIX_SEARCH_PATHS = `
+  do $$
+  declare
+    unfixed regprocedure;
+  begin
+    for unfixed in
+      select oid
+      from pg_proc
+      where pronamespace = ${SCHEMA_OID_SQL}
+        and prosqlbody is null
+        and pg_has_role(proowner, 'usage')
+        and not exists (select from unnest(proconfig) as setting where setting like 'search_path=%')
+    loop
+      execute format('alter function %s set search_path = pg_catalog, pg_temp', unfixed);
+    end loop;
+  end $$`
 
 /** Applies Holdfast's migrations for one call of `migrate`. */
 export class FrameworkUpgrade {
@@ -70,6 +93,7 @@ export class FrameworkUpgrade {
       await runScript(tx, each.migration, qualify(sql, tx.schema))
       await this.#record(tx, each)
     }
+    if (pending.length > 0) await tx.script(qualify(FIX_SEARCH_PATHS, tx.schema))
     return undefined
   }
 
@@ -81,6 +105,7 @@ export class FrameworkUpgrade {
       }))
       if (followUp !== undefined) return followUp
       await this.#record(tx, pending)
+      await tx.script(qualify(FIX_SEARCH_PATHS, tx.schema))
     } catch (error) {
       if (sqlStateOf(error) !== LOCK_NOT_AVAILABLE) throw error
       this.#attemptsLeft -= 1

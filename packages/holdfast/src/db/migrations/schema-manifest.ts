@@ -97,7 +97,7 @@ export async function updateManifest(tx: Transaction): Promise<void> {
   await tx.script(`
     -- Citus would copy the function to its workers, which fails after a migration has changed a distributed table.
     set local citus.enable_ddl_propagation = off;
-    create or replace function ${tx.schema}.manifest() returns json language sql
+    create or replace function ${tx.schema}.manifest() returns json language sql set search_path = pg_catalog, pg_temp
       as $$ select ${QUOTE}${json}${QUOTE}::json $$;
     alter function ${tx.schema}.manifest() owner to ${writable.owner}`)
 }

@@ -612,7 +612,7 @@ begin
       end if;
       served := served + 1;
       claim := hf.KIND_take_ranks(claim, request, own, least(room, hf.share_of(share - taken, cardinality(visited) - served)),
-        is_paused => running = 0 and (room = 0 or account = any(request.crashing)));
+        is_paused => running = 0 and (room = 0 or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
       taken := cardinality(claim.chosen) - first;
