@@ -1,6 +1,5 @@
 /**
  * A rolling upgrade from this build of Holdfast to that of `next-build.ts`, and a rollback (Q4).
- * `test/package/upgrade/run.ts` sets `TEST_PREVIOUS_CHECKOUT`, so that it begins with the previous version instead.
  *
  * The combined system (`test/combined/system.ts`) runs in two processes. Its own release adds features with the upgrade.
  * The rollback meets shard moves, a rebuild and crashes of a process and a database server. After each step, two tenants
@@ -22,7 +21,6 @@ import { Instance, PORTS, startDatabases } from '../combined/deployment.ts'
 import { SOURCE_NODE_FLAGS } from '../support/node-options.ts'
 import { byLevel } from '../support/level.ts'
 
-const PREVIOUS_BUILD = { checkout: process.env['TEST_PREVIOUS_CHECKOUT'] }
 const NEXT_BUILD = {
   execArgv: [...SOURCE_NODE_FLAGS, '--import', new URL('next-build.ts', import.meta.url).href],
 }
@@ -42,7 +40,7 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
   const port = await freePorts(2 * PORTS)
   const one = stack.use(new Instance(port, environment))
   const two = stack.use(new Instance(port + PORTS, environment))
-  await Promise.all([one.start(1, PREVIOUS_BUILD), two.start(1, PREVIOUS_BUILD)])
+  await Promise.all([one.start(1), two.start(1)])
 
   const tenants = createTenants(
     createDriver({ origins: () => [one.origin, two.origin], pauseMs: PAUSE_MS, signal: t.signal }),
@@ -103,11 +101,11 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
 
     await Promise.all([
       moveAllTo('b'),
-      one.stop('SIGKILL').then(() => one.start(2, PREVIOUS_BUILD)),
+      one.stop('SIGKILL').then(() => one.start(2)),
     ])
     await expectProgress('during the rollback, after a move and a crash')
     await two.stop('SIGTERM')
-    await two.start(2, PREVIOUS_BUILD)
+    await two.start(2)
     await cli('projections', 'rebuild', 'balances@2', '--yes')
     await cluster.primary.crash()
     await cluster.primary.start()

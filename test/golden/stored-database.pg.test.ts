@@ -15,7 +15,12 @@ import { execFile } from 'node:child_process'
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { migrate } from '../../packages/holdfast/src/db/index.ts'
+import { readFacts } from '../core/upgrades/migration-policy.ts'
+import { ALL_FEATURES } from '../support/all-features.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
+import { open } from '../support/migrating.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { dumpDatabase } from '../support/pg-dump.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
@@ -76,3 +81,14 @@ for (const file of globSync(`${FOLDER}/*.sql`)) {
     assert.deepEqual(effects, readFileSync(file.replace(/sql$/, 'txt'), 'utf8').trim().split('\n'))
   })
 }
+
+test('an upgraded schema is like a new one, although released migrations have been shortened', async () => {
+  await using upgraded = open(connectPostgres({ url: await load(`${FOLDER}/0.3.sql`) }))
+  await using created = open(connectPostgres({ url: await freshPostgresUrl() }))
+
+  for (const each of [upgraded, created]) await migrate(each, [], ALL_FEATURES)
+
+  // The table of the owner belongs to no migration.
+  const facts = (await readFacts(upgraded)).filter(({ relation }) => relation !== 'hf.owner')
+  assert.deepEqual(facts, await readFacts(created))
+})

@@ -44,8 +44,8 @@ const FACTS = `
 const ACTIVITY = `
   select relid::regclass::text as relation,
     concat_ws(' ', seq_scan, coalesce(idx_scan, 0), pg_relation_filenode(relid)) as work,
-    exists (select from pg_locks where relation = relid and pid = pg_backend_pid()
-      and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock')) as "isLocked"
+    array(select mode from pg_locks where relation = relid and pid = pg_backend_pid()
+      and mode not in ('AccessShareLock', 'ShareUpdateExclusiveLock')) as locks
   from pg_stat_xact_user_tables where relid::regclass::text = any($1) and relname <> 'migration'`
 
 /** A move copies rows between these tables by position (`pending-events.ts`). */
@@ -95,11 +95,16 @@ async function findBlocking(
   tables: readonly string[],
 ): Promise<string[]> {
   const observe = async () =>
-    (await tx.query<{ relation: string; work: string; isLocked: boolean }>(ACTIVITY, [tables])).rows
+    (await tx.query<{ relation: string; work: string; locks: string[] }>(ACTIVITY, [tables])).rows
   const before = new Map((await observe()).map(({ relation, work }) => [relation, work]))
   await tx.script(sql)
   const after = await observe()
-  const locked = after.filter(({ isLocked }) => isLocked).map(({ relation }) => relation)
+  // A write to a table that is not read is an insert, which blocks no other.
+  const locked = after
+    .filter(({ relation, work, locks }) =>
+      locks.some((mode) => mode !== 'RowExclusiveLock' || work !== before.get(relation)),
+    )
+    .map(({ relation }) => relation)
   return after
     .filter(({ relation, work }) => locked.length > 0 && work !== before.get(relation))
     .map(({ relation }) => `blocks ${locked.join(', ')} while it reads or rewrites ${relation}`)

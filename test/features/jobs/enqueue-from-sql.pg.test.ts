@@ -78,7 +78,8 @@ for (const engine of engines)
 
     await t.test('it rejects invalid arguments', async () => {
       for (const list of [
-        `'unknown', '1', 1`,
+        `'workflow:trip', '1', 1`,
+        `null, '1', 1`,
         `'encode', '1', null`,
         `'encode', '1', 1, priority => 101`,
         `'encode', '1', 1, unique_key => ''`,

@@ -111,10 +111,13 @@ test('a wait for the lock of one queue does not stop the queues without shared l
   const { process } = rig.workers[0] ?? assert.fail()
   await rig.enqueue(keyed('a1 a2'))
   rig.assertStarted('a1')
-  // A statement that really waited would stop the virtual clock.
+  // A statement that really waited would stop the virtual clock. The next claim is that of the limited queue.
   const unlocked = Promise.withResolvers<void>()
-  process.intercept = (text, send) =>
-    text.includes('pg_advisory_xact_lock') ? unlocked.promise.then(send) : send()
+  process.intercept = (text, send) => {
+    if (!text.includes('hf.job_claim(')) return send()
+    process.intercept = undefined
+    return unlocked.promise.then(send)
+  }
 
   await rig.end('a1')
   await rig.enqueue('c', undefined, 'other')

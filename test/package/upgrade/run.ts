@@ -2,14 +2,15 @@
  * Checks the promises of `docs/operate/upgrades.md` with the packages of the previous minor version, on PostgreSQL.
  *
  * An order starts jobs, runs and events, which a vendor's outage holds in each of their states. The test then replaces
- * the instance, ends the outage, and expects each effect once. It does so in both directions, and with both versions.
+ * the instance, ends the outage, and expects each effect once. Version 0.3 cannot work beside this one,
+ * so it must stop safely. `test/chaos/framework-upgrade.system.test.ts` has the rolling upgrade to the next build.
  */
 import assert from 'node:assert/strict'
 import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { startPostgres } from '../../support/postgres-server.ts'
-import { emptyProject, type Program, type Project, ROOT } from '../project.ts'
+import type { Program, Project } from '../project.ts'
 import { assertFinished, assertInFlight, assertSchedulesRun, assertSlotsRanOnce } from './checks.ts'
 import { buildPreviousVersion, installReleases, type Release } from './releases.ts'
 import { startVendor, type Vendor } from './vendor.ts'
@@ -25,16 +26,7 @@ const PORTS_PER_INSTANCE = 4
 const UNEXPECTED_ERROR = /"event_type":"error"(?!,"code":"\w+(?:INTERRUPTED|TIMEOUT|DEADLINE)).*/
 
 export async function checkUpgrade(): Promise<void> {
-  const checkout = await buildPreviousVersion()
-  await checkReleases(await installReleases(checkout))
-  // This test adds shards, a replica, tenants and load. It runs today's application on the sources of both versions.
-  await emptyProject().run(`cd '${ROOT}'
-    cp -r test/combined '${checkout}/test'
-    export TEST_PREVIOUS_CHECKOUT='${checkout}'
-    npm test -- test/chaos/framework-upgrade.system.test.ts`)
-}
-
-async function checkReleases(projects: Record<Release, Project>): Promise<void> {
+  const projects = await installReleases(await buildPreviousVersion())
   await using stack = new AsyncDisposableStack()
   const { url } = stack.adopt(await startPostgres(), (server) => server.stop())
   await queryOnce(url, TABLES)
@@ -43,49 +35,33 @@ async function checkReleases(projects: Record<Release, Project>): Promise<void> 
   const shop = stack.use(new Deployment(projects, url, vendor, port))
   try {
     await upgrade(shop)
-    await rollBack(shop)
-    await runSideBySide(shop)
     await shop.assertEverythingRanOnce()
-    assert.equal(UNEXPECTED_ERROR.exec(shop.logs())?.[0], undefined)
+    assert.equal(UNEXPECTED_ERROR.exec(shop.logs('current'))?.[0], undefined)
   } catch (error) {
-    console.error(shop.logs())
+    console.error(shop.logs('previous'), shop.logs('current'))
     throw error
   }
 }
 
 async function upgrade(shop: Deployment): Promise<void> {
+  for (const [order, signal] of [
+    ['drain', 'SIGTERM'],
+    ['crash', 'SIGKILL'],
+  ] as const) {
+    await shop.start('previous')
+    await shop.leaveInFlight(order, 'previous')
+    await shop.stop('previous', signal)
+  }
+  // This instance is not stopped first. It finishes what it has started, and claims nothing more.
   await shop.start('previous')
   await shop.leaveInFlight('migration', 'previous')
-  await shop.leaveInFlight('upgrade', 'previous')
   await shop.prepare('current')
-  // The previous version continues on its open connections.
-  await shop.finish('migration', 'previous')
-  await shop.stop('previous', 'SIGKILL')
   await shop.start('current')
-  await shop.finish('upgrade', 'current')
-  await shop.waitForSchedules('upgrade', 'current')
-}
-
-async function rollBack(shop: Deployment): Promise<void> {
-  await shop.leaveInFlight('rollback', 'current')
-  await shop.prepare('previous')
-  await shop.stop('current', 'SIGKILL')
-  await shop.start('previous')
-  await shop.finish('rollback', 'previous')
-  await shop.waitForSchedules('rollback', 'previous')
-  await shop.leaveInFlight('drain', 'previous')
+  await shop.finish('migration', 'current')
   await shop.stop('previous', 'SIGTERM')
-}
-
-/** Both versions compete for the same rows, and each sends its calls and events to the other. */
-async function runSideBySide(shop: Deployment): Promise<void> {
-  await Promise.all([shop.start('previous', 'current'), shop.start('current', 'previous')])
-  await shop.leaveInFlight('forward', 'previous')
-  await shop.leaveInFlight('backward', 'current')
-  await shop.finish('forward', 'current')
-  await shop.finish('backward', 'previous')
-  await shop.finish('drain', 'current')
-  await shop.stop('previous', 'SIGTERM')
+  for (const order of ['drain', 'crash']) await shop.finish(order, 'current')
+  await shop.waitForSchedules('crash', 'current')
+  await assert.rejects(shop.prepare('previous'), /HF_MIGRATION_INCOMPATIBLE/)
   await shop.stop('current', 'SIGTERM')
 }
 
@@ -112,8 +88,7 @@ class Deployment implements AsyncDisposable {
       for (const folder of ['worker', 'services']) await this.#operate(release, folder, command)
   }
 
-  /** Starts an instance whose calls and events go to the `ledger` service of `receiver`. */
-  async start(release: Release, receiver: Release = release): Promise<void> {
+  async start(release: Release): Promise<void> {
     const program = this.#projects[release].start('node main.ts', {
       RELEASE: release,
       DATABASE_URL: this.#url,
@@ -122,7 +97,7 @@ class Deployment implements AsyncDisposable {
       ORDERS_PORT: this.#address(release, 'orders').port,
       HOLDFAST_INTERNAL_PORT_ORDERS: this.#address(release, 'ordersInternal').port,
       HOLDFAST_INTERNAL_PORT_LEDGER: this.#address(release, 'ledger').port,
-      LEDGER_URL: this.#address(receiver, 'ledger').origin,
+      LEDGER_URL: this.#address(release, 'ledger').origin,
       HOLDFAST_PUBLIC_TIMEOUT_MS: '30000',
     })
     this.#instances.push({ release, program })
@@ -161,9 +136,10 @@ class Deployment implements AsyncDisposable {
     await assertSlotsRanOnce(this.#url)
   }
 
-  /** Returns the output of all instances, without the failures that the outage causes. */
-  logs(): string {
+  /** Returns the output of a release's instances, without the failures that the outage causes. */
+  logs(release: Release): string {
     return this.#instances
+      .filter((each) => each.release === release)
       .flatMap(({ program }) => program.output().split('\n'))
       .filter((line) => !line.includes('The vendor is down.'))
       .join('\n')
