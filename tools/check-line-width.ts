@@ -6,7 +6,13 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const COLUMNS_MAX = 120
-const FOLDERS = ['db/queue', 'execution/work', 'execution/outbox', 'features/jobs', 'features/workflows']
+const FOLDERS = [
+  'db/queue',
+  'execution/work',
+  'execution/outbox',
+  'features/jobs',
+  'features/workflows',
+]
 
 for (const folder of FOLDERS) {
   const paths = globSync(`packages/holdfast/src/${folder}/**/*.{ts,sql}`)

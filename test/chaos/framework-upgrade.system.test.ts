@@ -99,10 +99,7 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
     )
     await expectProgress('after the upgrade')
 
-    await Promise.all([
-      moveAllTo('b'),
-      one.stop('SIGKILL').then(() => one.start(2)),
-    ])
+    await Promise.all([moveAllTo('b'), one.stop('SIGKILL').then(() => one.start(2))])
     await expectProgress('during the rollback, after a move and a crash')
     await two.stop('SIGTERM')
     await two.start(2)

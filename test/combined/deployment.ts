@@ -22,7 +22,6 @@ interface InstanceOptions {
 
 /** Selects the sources of Holdfast that a process runs. */
 interface Build {
-  readonly checkout?: string | undefined
   readonly execArgv?: readonly string[]
 }
 
@@ -46,11 +45,8 @@ export class Instance {
     return child
   }
 
-  async start(
-    release: Release,
-    { checkout = '.', execArgv = NODE_FLAGS }: Build = {},
-  ): Promise<void> {
-    const { script = `${checkout}/test/combined/process.ts`, log } = this.#options
+  async start(release: Release, { execArgv = NODE_FLAGS }: Build = {}): Promise<void> {
+    const { script = 'test/combined/process.ts', log } = this.#options
     const child = fork(script, [String(release)], {
       execArgv: [...execArgv],
       env: { ...process.env, ...this.#environment },

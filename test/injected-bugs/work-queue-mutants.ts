@@ -41,9 +41,7 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M92',
     description: 'an account keeps its place in the line after it was served',
-    patches: [
-      patchClaim('share = 0 then clock_timestamp()', 'share = 0 then turn.turn_at'),
-    ],
+    patches: [patchClaim('share = 0 then clock_timestamp()', 'share = 0 then turn.turn_at')],
     killedBy: rule('tenants, users without one, and items without a user take turns'),
   },
   {
@@ -119,7 +117,12 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M100',
     description: 'one claim can exceed the rate of a key',
-    patches: [patchClaim('room := least(room, rate.max - rate.starts);\n    if rate.starts >= rate.max then\n      held', 'if rate.starts >= rate.max then\n      held')],
+    patches: [
+      patchClaim(
+        'room := least(room, rate.max - rate.starts);\n    if rate.starts >= rate.max then\n      held',
+        'if rate.starts >= rate.max then\n      held',
+      ),
+    ],
     killedBy: rule('holds across instances, in any window'),
   },
   {
@@ -150,7 +153,10 @@ export const workQueueMutants: readonly Mutant[] = [
     number: 'M113',
     description: 'the scan of a line begins before the cursor',
     patches: [
-      patchClaim('request.line, to_timestamp(request.from_ms / 1000),', `request.line, '-infinity',`),
+      patchClaim(
+        'request.line, to_timestamp(request.from_ms / 1000),',
+        `request.line, '-infinity',`,
+      ),
     ],
     killedBy: {
       file: 'test/features/jobs/planner.pg.test.ts',

@@ -31,14 +31,24 @@ for (const [shape, [options, own, user]] of Object.entries(BACKLOGS))
 
 for (const concurrency of [{ perInstance: 1 }, { perInstance: 5, maxPerKey: 1 }])
   test(`priority, and then age, decide within a key under ${Object.keys(concurrency).join(' and ')}`, async () => {
-    await using rig = await WorkRig.open(postgres, jobDriver(), { concurrency, run: () => 'done' }, 0)
+    await using rig = await WorkRig.open(
+      postgres,
+      jobDriver(),
+      { concurrency, run: () => 'done' },
+      0,
+    )
     await rig.enqueue(range(9).map((n) => ({ label: `${n}`, key: 'k', priority: n % 3 })))
     await rig.addWorker()
     rig.assertStarted('2 5 8 1 4 7 0 3 6')
   })
 
 test('the slots that one key leaves go to another key before a lower priority', async () => {
-  await using rig = await WorkRig.open(postgres, jobDriver(), { concurrency: { perInstance: 4 } }, 0)
+  await using rig = await WorkRig.open(
+    postgres,
+    jobDriver(),
+    { concurrency: { perInstance: 4 } },
+    0,
+  )
   await rig.enqueue([...keyed('a1 a2 a3 b1'), { label: 'low', key: 'c', priority: -1 }])
   await rig.addWorker()
   rig.assertStarted('a1 a2 b1 a3')
@@ -47,7 +57,9 @@ test('the slots that one key leaves go to another key before a lower priority', 
 test('a completion that the database rejects fails neither the others nor the claim', async () => {
   await using rig = await WorkRig.open(postgres, jobDriver(), { concurrency: { perInstance: 2 } })
   await rig.enqueue('a b c')
-  await rig.db.query(`alter table hf.job add check (status <> 'completed' or id <> '${rig.idOf('a')}')`)
+  await rig.db.query(
+    `alter table hf.job add check (status <> 'completed' or id <> '${rig.idOf('a')}')`,
+  )
 
   await Promise.all([rig.end('a'), rig.end('b')])
 
@@ -132,7 +144,9 @@ test('a claim counts the jobs of a concurrent claim against the limit', async (c
 
   const second = claim(other, LIMITED)
   const isWaiting = `select from pg_locks where pid = $1 and not granted`
-  await eventually(async () => (await one.query(isWaiting, [Object(other).processID])).rowCount === 1)
+  await eventually(
+    async () => (await one.query(isWaiting, [Object(other).processID])).rowCount === 1,
+  )
   await one.query('commit')
 
   assert.deepEqual((await second).keys, [])

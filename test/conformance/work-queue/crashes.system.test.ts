@@ -50,7 +50,8 @@ test('each job has one effect, and the limit of its key holds', async (context) 
     const hasLease = `select count(*) > 0 from hf.job where split_part(owner, ' ', 2) ~ '\\m${worker.pid}$'`
     await eventually(async () => {
       worker.kill('SIGCONT')
-      if (await read(`select count(*) < ${PER_BATCH} from hf.job where status = 'ready'`)) await enqueue()
+      if (await read(`select count(*) < ${PER_BATCH} from hf.job where status = 'ready'`))
+        await enqueue()
       if (!(await read(hasLease))) return false
       worker.kill('SIGSTOP')
       return (await read(hasLease)) === true
@@ -59,7 +60,9 @@ test('each job has one effect, and the limit of its key holds', async (context) 
   workers[0]?.kill('SIGKILL')
   await eventually(async () => (await read('select max(crashes) > 0 from hf.job')) === true)
   workers[1]?.kill('SIGCONT')
-  await eventually(async () => (await read(`select every(status = 'completed') from hf.job`)) === true)
+  await eventually(
+    async () => (await read(`select every(status = 'completed') from hf.job`)) === true,
+  )
   await eventually(async () => (await read('select count(*)::int from hf.job_turn')) === 0)
 
   const counts = await read('select array[count(*), count(distinct id)]::int[] from effect')

@@ -77,7 +77,9 @@ export class QueueModel {
    * the items that other accounts have started in the same claim do not count against it.
    */
   candidates(together: readonly ModelItem[] = []): ModelItem[] {
-    const open = [...this.ready].filter((item) => !this.#isHeld(item) && this.#hasSlot(item, together))
+    const open = [...this.ready].filter(
+      (item) => !this.#isHeld(item) && this.#hasSlot(item, together),
+    )
     return open.filter((item, n) => !open.some((other, m) => this.#precedes(other, item, m < n)))
   }
 
@@ -91,7 +93,8 @@ export class QueueModel {
   /** An account may have three quarters of the slots that the others are not using, and always one. */
   #hasSlot(item: ModelItem, together: readonly ModelItem[]): boolean {
     const own = this.#runningOf(item).length
-    const free = Math.min(this.#limits.perInstance, this.#limits.max ?? Infinity) - this.running.size
+    const free =
+      Math.min(this.#limits.perInstance, this.#limits.max ?? Infinity) - this.running.size
     const others = together.filter(({ account }) => account !== item.account).length
     return free > 0 && own + 1 <= Math.max(1, 0.75 * (own + free + others))
   }

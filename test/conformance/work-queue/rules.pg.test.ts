@@ -87,7 +87,11 @@ function turns(open: Open, { table }: Driver): void {
 
   test('accounts whose items hang leave slots for another', async () => {
     await using rig = await open()
-    for (const name of 'abc') await rig.enqueue(range(20).map((n) => ({ label: `${name}${n}` })), tenant(name))
+    for (const name of 'abc')
+      await rig.enqueue(
+        range(20).map((n) => ({ label: `${name}${n}` })),
+        tenant(name),
+      )
     assert.equal(rig.takeStarted().length, 15 + 3 + 1)
     await rig.enqueue('small', tenant('small'))
     rig.assertStarted('small')

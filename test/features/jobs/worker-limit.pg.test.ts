@@ -30,7 +30,10 @@ async function fill(
 
 test('many names run 100 jobs at once, and a few get equal parts', async () => {
   const counts = await fill(Array.from({ length: 100 }))
-  assert.equal(counts.reduce((sum, each) => sum + each), 100)
+  assert.equal(
+    counts.reduce((sum, each) => sum + each),
+    100,
+  )
   assert.deepEqual(await fill(Array.from({ length: 8 }), 40), Array(8).fill(5))
 })
 
@@ -43,7 +46,11 @@ test('the default grows for each perInstance, and a given limit replaces the def
 for (const jobConcurrency of [2, 8])
   test(`names take turns beside one that hangs, with ${jobConcurrency} slots`, async () => {
     const started: string[] = []
-    const stuck = job({ name: 'stuck', concurrency: { perInstance: jobConcurrency - 1 }, run: hang })
+    const stuck = job({
+      name: 'stuck',
+      concurrency: { perInstance: jobConcurrency - 1 },
+      run: hang,
+    })
     const others = ['a', 'b', 'c'].map((name) => job({ name, run: () => void started.push(name) }))
     await using rig = await startCountedWorker([stuck, ...others], { jobConcurrency })
     await rig.jobs.enqueueMany(stuck, entries(10))

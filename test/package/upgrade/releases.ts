@@ -8,7 +8,7 @@ import { emptyProject, type Project, ROOT } from '../project.ts'
 
 const PREVIOUS = { version: '0.3.0', commit: '103447cf2afd421a6309430fc3284acb739f3853' }
 
-/** The development dependencies of the previous version that its build and `test/combined` need. */
+/** The development dependencies of the previous version that its build needs. */
 const NEEDED_PACKAGES = ['@types/node', 'esbuild', 'rolldown', 'typescript', 'zod']
 
 export type Release = 'previous' | 'current'

@@ -63,7 +63,12 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     name: 'attempt_history',
     sql: attemptColumnsSql('waiting_event', 'move_waiting_event'),
   },
-  { number: 4, name: 'subscription_lines', sql: '', releasedChecksum: '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276' },
+  {
+    number: 4,
+    name: 'subscription_lines',
+    sql: '',
+    releasedChecksum: '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276',
+  },
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
   { number: 6, name: 'turns_needs_6', sql: QUEUE.turns },
   { number: 7, name: 'functions', sql: EVENT_FUNCTIONS + QUEUE.claim },

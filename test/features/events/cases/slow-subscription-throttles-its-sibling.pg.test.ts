@@ -101,9 +101,7 @@ test('a type that the sender does not declare is still sent, and no turn is left
   await queueForUsers(rig, 'exported', 20)
   await queueForUsers(rig, 'unknown', 1)
   assert.match((await rig.read('unknown0')).error, /HF_EVENT_NO_SUBSCRIPTION/)
-  const turns = await rig.db.query(
-    'select id from hf.waiting_event_turn',
-  )
+  const turns = await rig.db.query('select id from hf.waiting_event_turn')
   assert.deepEqual(turns.rows, [])
 })
 

@@ -190,7 +190,8 @@ function classify(original: string): StatementInfo {
   const enqueues = ENQUEUES.test(text)
   const claims = hasTag(original, 'claim')
   const isUnsafeToReplay =
-    !isFrameworkWrite && (claims || WRITES_WHAT_IT_READS.test(text) || (enqueues && /\bfrom\b/i.test(text)))
+    !isFrameworkWrite &&
+    (claims || WRITES_WHAT_IT_READS.test(text) || (enqueues && /\bfrom\b/i.test(text)))
   const isProbe = CATALOG_LOCK.test(text)
   const keepsBackend = isOpaque || (!isFrameworkWrite && !isProbe && KEEPS_BACKEND.test(text))
   return {
@@ -228,7 +229,8 @@ function classify(original: string): StatementInfo {
     commits: /^(?:commit|end)(?:\s+(?:work|transaction))?$/i.test(text),
     ends: /^\s*(?:commit|end|rollback|abort)\b/i.test(text),
     rollsBack: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
-    commitsNothing: !isScript && !enqueues && !claims && /^\s*(?:select|rollback|abort)\b/i.test(text),
+    commitsNothing:
+      !isScript && !enqueues && !claims && /^\s*(?:select|rollback|abort)\b/i.test(text),
     isUserStatement:
       USER_WRITE.test(text) || hasTag(original, 'application-data') || !FRAMEWORK.test(text),
     changesRows:

@@ -93,7 +93,10 @@ export function fileNameOf({ number, name, path }: Omit<Migration, 'sql'>): stri
 }
 
 /** Returns the hexadecimal SHA-256 of the SQL. LF and CRLF line endings give the same checksum. */
-export function checksumOf({ sql, releasedChecksum }: Pick<Migration, 'sql' | 'releasedChecksum'>): string {
+export function checksumOf({
+  sql,
+  releasedChecksum,
+}: Pick<Migration, 'sql' | 'releasedChecksum'>): string {
   return releasedChecksum ?? createHash('sha256').update(sql.replaceAll('\r\n', '\n')).digest('hex')
 }
 

@@ -53,8 +53,7 @@ export const WORK_COLUMNS: string = `
 const VACUUM_OFTEN = '(autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000)'
 
 /** Returns the SQL that completes a table with `WORK_COLUMNS`. */
-export const workTablesSql = (table: string): string =>
-  itemsSql(table) + limitsSql(table)
+export const workTablesSql = (table: string): string => itemsSql(table) + limitsSql(table)
 
 const itemsSql = (table: string): string => `
 alter table hf.${table} set ${VACUUM_OFTEN};

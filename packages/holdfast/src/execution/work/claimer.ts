@@ -133,7 +133,10 @@ export class Claimer<Item extends ClaimedItem> {
     const nowMs = this.#nowMs
     if ((line.hasBacklog || line.dueMs <= nowMs) && !this.hasRoom(line)) return true
     const isStarved = (each: Line): boolean =>
-      each.hasBacklog && each.usedSlots < line.usedSlots && each.dueMs <= nowMs && each.freeSlots > 0
+      each.hasBacklog &&
+      each.usedSlots < line.usedSlots &&
+      each.dueMs <= nowMs &&
+      each.freeSlots > 0
     return this.#freeSlots <= 0 && this.#lines.some(isStarved)
   }
 
@@ -207,7 +210,9 @@ export class Claimer<Item extends ClaimedItem> {
   /** A line whose suspect had to wait goes first, so that the claims of a busy line cannot keep it waiting. */
   #mayStartSuspect(parts: readonly Part[]): boolean {
     if ((this.#suspect?.untilMs ?? -Infinity) > this.#nowMs) return false
-    return parts.some(({ line }) => line.hasSuspects) || !this.#lines.some((each) => each.hasSuspects)
+    return (
+      parts.some(({ line }) => line.hasSuspects) || !this.#lines.some((each) => each.hasSuspects)
+    )
   }
 
   /** Sends one claim, and starts its items. @throws HF_DB_* */

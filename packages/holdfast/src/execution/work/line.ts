@@ -232,7 +232,10 @@ export class Line {
     )
     return [...Map.groupBy(own, ({ stored }) => stored.tenant)].map(([account, overrides]) => [
       account,
-      Math.min(this.#slots, this.#overrideRoom(overrides, this.#countByAccount().get(account) ?? 0)),
+      Math.min(
+        this.#slots,
+        this.#overrideRoom(overrides, this.#countByAccount().get(account) ?? 0),
+      ),
     ])
   }
 

@@ -52,7 +52,8 @@ export class LostClaims {
 
   /** Remembers a claim that has thrown `error`, unless it has certainly had no effect. */
   add(owner: string, error: unknown): void {
-    if ((isHoldfastError(error) && error.effect === 'none') || this.#claims.size >= CLAIMS_MAX) return
+    if ((isHoldfastError(error) && error.effect === 'none') || this.#claims.size >= CLAIMS_MAX)
+      return
     this.#claims.set(owner, this.#context.world.clock.monotonicMs())
   }
 

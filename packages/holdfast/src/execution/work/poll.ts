@@ -197,7 +197,11 @@ export interface Poll {
   readonly dueInMs: number | null
   readonly heldAccounts: readonly HeldAccount[]
   /** The first turn of each line that has any, if it was a sweep. The times are by the database's clock. */
-  readonly firstTurns: readonly { readonly name: string; readonly line: string; readonly firstMs: number }[]
+  readonly firstTurns: readonly {
+    readonly name: string
+    readonly line: string
+    readonly firstMs: number
+  }[]
   readonly nowMs: number
 }
 
@@ -246,7 +250,8 @@ const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
  * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
  * `$4` is `running` and `$5` is `mayTakeOver`.
  */
-const pollSql = memoize((kind: WorkTable, { table }: WorkTable = kind) => `
+const pollSql = memoize(
+  (kind: WorkTable, { table }: WorkTable = kind) => `
   -- Lock the items whose timers or leases have expired.
   with due as materialized (
     select
@@ -293,13 +298,15 @@ const pollSql = memoize((kind: WorkTable, { table }: WorkTable = kind) => `
       select (extract(epoch from min(wake_at) - now()) * 1000)::float8
       from ${timersSql(table, QUEUES, IS_DUE_SOON)}
     ) as "dueInMs"
-  ${sqlTag('job-poll')}`)
+  ${sqlTag('job-poll')}`,
+)
 
 /**
  * Selects the rest of a `Poll`. It is a second statement, so that it sees the crashes and the turns of the first.
  * `$1` and `$2` are the names and versions of the queues to sweep.
  */
-const afterPollSql = memoize(({ table }) => `
+const afterPollSql = memoize(
+  ({ table }) => `
   select
     (
       select coalesce(json_agg(held), '[]')
@@ -310,7 +317,8 @@ const afterPollSql = memoize(({ table }) => `
       from ${firstTurnsSql(table, queuesSql('$1', '$2'))}
     ) as "firstTurns",
     ${epochMs('clock_timestamp()')} as "nowMs"
-  ${sqlTag('job-poll')}`)
+  ${sqlTag('job-poll')}`,
+)
 
 /** Selects what a poll makes ready. */
 export interface PollRequest {
@@ -347,7 +355,11 @@ export async function poll(
     database,
     [
       { text: pollSql(kind), params, isPlannedOnce: true },
-      { text: afterPollSql(kind), params: [namesOf(swept), versionsOf(swept)], isPlannedOnce: true },
+      {
+        text: afterPollSql(kind),
+        params: [namesOf(swept), versionsOf(swept)],
+        isPlannedOnce: true,
+      },
     ],
     {},
   )

@@ -265,10 +265,20 @@ const FUNCTIONS = readSql(new URL('./functions.sql', import.meta.url))
 
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
-  { number: 1, name: 'jobs', sql: INITIAL, releasedChecksum: '3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe' },
+  {
+    number: 1,
+    name: 'jobs',
+    sql: INITIAL,
+    releasedChecksum: '3c415da96be3700694218c81b387db935f107e5865604102b4db8d91e81986fe',
+  },
   { number: 2, name: 'attempt_history', sql: attemptColumnsSql('job') },
   { number: 3, name: 'workers', sql: WORKERS },
-  { number: 4, name: 'enqueue', sql: DECLARATIONS, releasedChecksum: '93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213' },
+  {
+    number: 4,
+    name: 'enqueue',
+    sql: DECLARATIONS,
+    releasedChecksum: '93983250bed2ac22262a54ff1f1ba26b1dc6ddce2efba6140ad66e2b7fab9213',
+  },
   { number: 5, name: 'renewals', sql: RENEWALS },
   { number: 6, name: 'creation_order', sql: CREATION_ORDER },
   { number: 7, name: 'dismissals', sql: DISMISSALS },

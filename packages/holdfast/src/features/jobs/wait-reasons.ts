@@ -125,7 +125,10 @@ function findPauses({ overrides, isRun, wakeAtMs }: WaitFacts): WaitReason[] {
 function findOverrideLimits(facts: WaitFacts): WaitReason[] {
   return facts.overrides
     .filter(({ tenant, limits }) =>
-      holdsInEach(facts, (each) => each[tenant ? 'account' : 'all'] >= (limits.concurrency ?? Infinity)),
+      holdsInEach(
+        facts,
+        (each) => each[tenant ? 'account' : 'all'] >= (limits.concurrency ?? Infinity),
+      ),
     )
     .map((each) => toOverrideReason('limit', each, `limited to ${describeLimits(each)}`))
 }
@@ -222,12 +225,14 @@ function findLimits(facts: WaitFacts, { limits, queue, key }: WorkerFacts): Wait
     add(`The rate of ${rate(startsPerKey, key.perMs)}${scope} is used up.`, key.freeAtMs)
   if (countRunning(facts, 'key') >= runningPerKey)
     add(`The \`concurrency.maxPerKey\` of ${runningPerKey}${scope} is in use.`)
-  const isCapped = (own: number, free: number): boolean => account !== '' && !hasAccountRoom(own, free)
+  const isCapped = (own: number, free: number): boolean =>
+    account !== '' && !hasAccountRoom(own, free)
   if (countRunning(facts, 'all') >= running) add(`The \`concurrency.max\` of ${running} is in use.`)
   else if (isCapped(countRunning(facts, 'account'), running - countRunning(facts, 'all')))
     add(`The account ${account} uses its whole share of the \`concurrency.max\` of ${running}.`)
   const perInstance = `the \`concurrency.perInstance\` of ${slots}`
-  if (holdsInEach(facts, (each) => each.all >= slots)) add(`Each worker has reached ${perInstance}.`)
+  if (holdsInEach(facts, (each) => each.all >= slots))
+    add(`Each worker has reached ${perInstance}.`)
   else if (holdsInEach(facts, (each) => isCapped(each.account, slots - each.all)))
     add(`The account ${account} uses its whole share of ${perInstance}.`)
   return reasons
@@ -257,6 +262,9 @@ function countRunning({ running }: WaitFacts, field: keyof RunningCounts): numbe
 }
 
 /** True if a limit per instance is reached in each live process. */
-function holdsInEach({ running, processes }: WaitFacts, isReached: (counts: RunningCounts) => boolean): boolean {
+function holdsInEach(
+  { running, processes }: WaitFacts,
+  isReached: (counts: RunningCounts) => boolean,
+): boolean {
   return running.length >= Math.max(1, processes) && running.every(isReached)
 }

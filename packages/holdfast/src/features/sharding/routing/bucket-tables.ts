@@ -52,9 +52,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'restore',
   'shard_bucket',
   'shard_identity',
-  ...['breaker', 'rate', 'start', 'turn'].map(
-    (each) => `waiting_event_${each}`,
-  ),
+  ...['breaker', 'rate', 'start', 'turn'].map((each) => `waiting_event_${each}`),
   // These describe the whole service.
   'move',
   'quota',
