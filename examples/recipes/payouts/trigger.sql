@@ -1,4 +1,4 @@
--- Other programs also change balances, so a trigger enqueues the mail. Create it once the worker has started.
+-- Other programs also change balances, so a trigger enqueues the mail.
 -- The delay and the unique key turn the changes of one minute into one mail.
 create function send_changed_balance() returns trigger language plpgsql as $$
 begin

@@ -376,7 +376,7 @@ const SECTIONS: readonly Section[] = [states, turns, failures, waiting, crashes,
 const SLOW_SECTIONS: readonly Section[] = [backoff, crashLoops]
 
 /** Defines the tests of the rules that a claim enforces, for a subscription that has its own line. */
-export function defineSubqueueRules(engine: DatabaseEngine, transport: Transport): void {
+export function defineSiblingRules(engine: DatabaseEngine, transport: Transport): void {
   const siblings = { phase: 'prepare', run: async () => {} } as const
   for (const section of [states, turns, crashes, ...(isFull ? [crashLoops] : [])])
     suite(`${section.name} of one of several subscriptions on ${engine.name}`, () => {

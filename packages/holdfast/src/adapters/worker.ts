@@ -48,10 +48,9 @@ export interface WorkerOptions
   readonly pool?: PoolSettings | undefined
   /**
    * The most jobs, runs and schedules that this worker works on at once, from 1 to 10,000. A free slot goes to the name
-   * that runs the fewest. Among several names, one gets at most three quarters of the slots that the others are not
-   * using, so it cannot shut them out if it hangs.
+   * that runs the fewest. One name can use all of them, so give a job that may hang a lower `concurrency` of its own.
    *
-   * @defaultValue 100, with 20 for each name. It grows by four thirds of each `concurrency.perInstance`.
+   * @defaultValue 100, with 20 for each name. It grows by each `concurrency.perInstance`.
    */
   readonly concurrency?: number | undefined
 }

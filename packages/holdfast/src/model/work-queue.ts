@@ -54,8 +54,8 @@ export interface QueueOptions {
    */
   readonly retry?: Retry
   /**
-   * How many attempts run at once. A number is `perInstance`. One account gets three quarters of `max` and of
-   * `perInstance`.
+   * How many attempts run at once. A number is `perInstance`. A tenant or a user gets three quarters of what the
+   * others leave of `max` and of `perInstance`.
    */
   readonly concurrency?: number | QueueConcurrency
   /** How many attempts start in any period of the length `per`. @defaultValue no limit */

@@ -346,7 +346,7 @@ begin
   claim.ready_at := claim.ready_at || ready_at;
 
   if blocked is not null then
-    -- The item that blocks one does not wake it, so no wakeup can be lost. A poll makes it ready after a tenth of its age.
+    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
     update hf.KIND
     set status = 'blocked',
       wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
@@ -356,7 +356,8 @@ begin
   if request.is_shared and buckets is not null then
     claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
     if per_ms is not null then
-      perform hf.KIND_count_starts(claim, key_scope, per_ms, buckets, cardinality(claim.chosen) - cardinality(addresses));
+      perform hf.KIND_count_starts(claim, key_scope, per_ms, buckets,
+        first_position => cardinality(claim.chosen) - cardinality(addresses));
     end if;
     if is_open then
       -- The attempt uses up the cooldown, however it ends.
@@ -400,7 +401,7 @@ begin
   limit 1;
 end $$;
 
--- Removes the turns of the first "wanted" accounts or keys in a list, apart from those that are "visited". It returns one
+-- Removes the turns of the first "wanted" accounts or keys in a list, apart from the "visited" ones. It returns one
 -- merged turn for each rank and version of each, in the order in which to serve them. A merged turn has no ID if other
 -- claims have locked all its rows. Those claims then give it its next turn.
 create or replace function hf.KIND_pop_turns(
@@ -511,7 +512,8 @@ begin
     select * into visited, claim.turns_left, lanes, is_exhausted
     from hf.KIND_pop_turns(request, list_name, turn.from_at, claim.moment, left_over, visited, claim.turns_left);
     for position in 1 .. cardinality(lanes) loop
-      claim := hf.KIND_take_items(claim, request, lanes[position], hf.share_of(left_over, cardinality(lanes) - position));
+      share := hf.share_of(left_over, cardinality(lanes) - position);
+      claim := hf.KIND_take_items(claim, request, lanes[position], share);
       left_over := goal - cardinality(claim.chosen);
     end loop;
     exit when left_over = 0 or is_exhausted or claim.turns_left <= 0;
@@ -592,9 +594,8 @@ begin
   -- Accounts can be paused or have few items, so the first ones may not fill the share.
   while taken < share loop
     select * into visited, claim.turns_left, merged, is_exhausted
-    from hf.KIND_pop_turns(
-      request, request.line, to_timestamp(request.from_ms / 1000), claim.moment, share - taken, visited, claim.turns_left
-    );
+    from hf.KIND_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000), claim.moment,
+      share - taken, visited, claim.turns_left);
     for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
       own := own || merged[position];
@@ -611,7 +612,8 @@ begin
         claim.overridden := claim.overridden || account;
       end if;
       served := served + 1;
-      claim := hf.KIND_take_ranks(claim, request, own, least(room, hf.share_of(share - taken, cardinality(visited) - served)),
+      claim := hf.KIND_take_ranks(claim, request, own,
+        share => least(room, hf.share_of(share - taken, cardinality(visited) - served)),
         is_paused => running = 0 and (room = 0 or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
@@ -674,8 +676,9 @@ begin
 
   taken := cardinality(claim.chosen) - first;
   if request.rate_max is not null and taken > 0 then
-    -- These starts stay on this shard, which is the meaning of the bucket -2.
-    perform hf.KIND_count_starts(claim, request.name, request.rate_per_ms, array_fill(-2, array[taken]), -first - 2);
+    -- The bucket -2 keeps these starts on this shard. Their positions are negative, unlike those of keys.
+    perform hf.KIND_count_starts(claim, request.name, request.rate_per_ms, array_fill(-2, array[taken]),
+      first_position => -first - 2);
   end if;
   if taken >= shared_room then
     claim.has_more := false;
@@ -721,6 +724,7 @@ declare
   request hf.KIND_request;
   lines_left int := json_array_length(requests);
   may_wait boolean := lines_left = 1;
+  lock_space int := 'hf.KIND'::regclass::oid::int;
   before int;
   served record;
 begin
@@ -737,8 +741,8 @@ begin
   for request in select * from json_populate_recordset(null::hf.KIND_request, requests) loop
     lines_left := lines_left - 1;
     if request.is_shared and may_wait then
-      perform pg_advisory_xact_lock('hf.KIND'::regclass::oid::int, hashtext(request.name));
-    elsif request.is_shared and not pg_try_advisory_xact_lock('hf.KIND'::regclass::oid::int, hashtext(request.name)) then
+      perform pg_advisory_xact_lock(lock_space, hashtext(request.name));
+    elsif request.is_shared and not pg_try_advisory_xact_lock(lock_space, hashtext(request.name)) then
       lines := lines || 'null'::json;
       continue;
     end if;

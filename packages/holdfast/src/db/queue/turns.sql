@@ -33,8 +33,8 @@ create index KIND_turn_held  on hf.KIND_turn (held_by, turn_at) where held_by is
 comment on table  hf.KIND_turn          is 'The order in which accounts, and the keys of each, get free slots';
 comment on column hf.KIND_turn.turn_at  is 'The place in the list. It lies in the future while the turn is held back';
 comment on column hf.KIND_turn.from_at  is 'Where the scan of the items, or of the turns of keys, begins';
-comment on column hf.KIND_turn.has_keys is 'True if the turn leads to the turns of keys, and false if it leads to items';
-comment on column hf.KIND_turn.line     is 'The name of the items. For events, it is followed by a space and their type';
+comment on column hf.KIND_turn.has_keys is 'True if the turn leads to the turns of keys instead of items';
+comment on column hf.KIND_turn.line     is 'The name of the items. For events, a space and their type follow';
 comment on column hf.KIND_turn.key      is 'Empty in the turn of an account';
 comment on column hf.KIND_turn.held_by  is 'The scope whose limit holds the turn back, or the ID of a skipped item';
-comment on column hf.KIND_turn.list     is 'An account waits in its line, and a key among those of its account and rank';
+comment on column hf.KIND_turn.list     is 'The line for an account, and the result of key_list for a key';

@@ -238,7 +238,8 @@ begin
   end if;
 
   problem := case
-    when (name ~ '^(?!workflow:)[A-Za-z0-9][A-Za-z0-9_.:/-]{0,99}$') is not true then 'that is not a valid name for a job'
+    when (name ~ '^(?!workflow:)[A-Za-z0-9][A-Za-z0-9_.:/-]{0,99}$') is not true
+      then 'that is not a valid name for a job'
     when declared.is_sharded then 'it belongs to a sharded service, so only its handlers can enqueue it'
     when (version >= 1) is not true then 'version must be at least 1'
     when (priority between -100 and 100) is not true then 'priority must be from -100 to 100'
