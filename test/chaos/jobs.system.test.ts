@@ -22,11 +22,11 @@ const JOBS = byLevel({ push: 1_000, full: 10_000 })
 const OBSERVE_CLAIMS = `
   create table peak (total int, per_key int);
   create function observe() returns trigger language plpgsql as $$ begin
-    insert into peak select sum(n), max(n) from (
+    insert into public.peak select sum(n), max(n) from (
       select count(*) as n from hf.job where status = 'running' and name = 'pay' group by key) as keys;
     return null;
   end $$;
-  create trigger observe after insert on hf.job_start execute function observe()`
+  create trigger observe after update of started_at on hf.job execute function observe()`
 
 test('each job completes once within its limits, and a canceled one never runs again', async (t) => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-jobs-'))

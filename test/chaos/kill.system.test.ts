@@ -34,7 +34,7 @@ const WAIT_MS_MAX = 180_000
 const RECORD_TAKEOVERS = `
   create table takeover (id text, owner text);
   create function record_takeover() returns trigger language plpgsql as $$
-    begin insert into takeover values (old.run_id, old.owner); return null; end $$;
+    begin insert into public.takeover values (old.run_id, old.owner); return null; end $$;
   create trigger takeover after update on hf.job for each row
     when (old.run_id is not null and old.owner is not null and old.wake_at <= clock_timestamp()
           and new.owner is distinct from old.owner)

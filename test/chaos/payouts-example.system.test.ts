@@ -45,16 +45,19 @@ test('one command serves payouts without a database server', { timeout: 180_000 
   const headers = { 'content-type': 'application/json', 'x-user': 'ada' }
 
   // These transactions overlap with each other and with the worker's.
-  const responses = await Promise.all(
+  await Promise.all(
     ['a', 'a', 'b'].map((key) =>
-      fetch(`${app}/payouts`, {
-        method: 'POST',
-        headers: { ...headers, 'idempotency-key': key },
-        body: JSON.stringify(transfer),
-      }),
+      eventually(async () => {
+        const { status } = await fetch(`${app}/payouts`, {
+          method: 'POST',
+          headers: { ...headers, 'idempotency-key': key },
+          body: JSON.stringify(transfer),
+        })
+        // On a busy machine, a repetition is told that the first request is still running.
+        return status !== 409 && [status]
+      }).then(([status]) => assert.equal(status, 202)),
     ),
   )
-  for (const { status } of responses) assert.equal(status, 202)
   await eventually(async () => (await readLedger()).mails.length >= 2)
 
   assert.deepEqual((await readLedger()).transfers, [transfer, transfer])

@@ -98,11 +98,12 @@ async function connect(context: TestContext): Promise<[Client, Client]> {
 async function fill(
   db: Client,
   count: number,
-  { name = 'main', account = `''`, key = `''`, version = 1 } = {},
+  { name = 'main', account = `''`, key = `''`, version = 1, priority = '0' } = {},
 ): Promise<void> {
   await db.query(`
-    insert into hf.job (name, id, tenant, account, key, version, status, wake_at)
-    select '${name}', gen_random_uuid(), ${account}, ${account}, ${key}, ${version}, 'ready', clock_timestamp()
+    insert into hf.job (name, id, tenant, account, key, version, priority, status, wake_at)
+    select '${name}', gen_random_uuid(), ${account}, ${account}, ${key}, ${version}, ${priority},
+      'ready', clock_timestamp()
     from generate_series(1, ${count}) as n`)
 }
 
@@ -134,6 +135,58 @@ for (const key of [`''`, `'k'`, 'n'])
     assert.deepEqual(counts, [5, 5])
     assert.equal((await claim(other, { slots: 20 })).keys.length, 7)
   })
+
+test('a job that arrives during a claim does not pass the backlog whose turn that has locked', async (context) => {
+  const [one, other] = await connect(context)
+  await fill(one, 10, { key: `'urgent'`, priority: '1' })
+  await one.query('begin')
+  await claim(one, {})
+  await fill(other, 1, { key: `'new'` })
+
+  assert.deepEqual(new Set((await claim(other, {})).keys), new Set(['urgent']))
+})
+
+test('a claim that moves the turn of a key covers it, although the turn of its account is locked', async (context) => {
+  const [one, other] = await connect(context)
+  await fill(one, 10, { key: `'k'` })
+  await one.query('begin; delete from hf.job_turn where has_keys')
+
+  await claim(other, {})
+  await one.query('commit')
+
+  await assertCovered(other, 'job')
+})
+
+test('an account that has its part of a shared limit on other workers is not postponed', async (context) => {
+  const [db] = await connect(context)
+  await fill(db, 10, { account: `'big'` })
+  const request = { is_shared: true, max: 4, leases_from_ms: 0 }
+  assert.equal((await claim(db, request)).keys.length, 3)
+  assert.equal((await claim(db, request)).keys.length, 0)
+
+  await db.query(`update hf.job set status = 'completed' where status = 'running'`)
+
+  assert.equal((await claim(db, request)).keys.length, 3)
+})
+
+test('many turns of accounts that have their part do not make a worker claim again', async (context) => {
+  const [db] = await connect(context)
+  await fill(db, 1_200, { account: 'n % 6', priority: 'n / 6 - 100' })
+  const running = Object.fromEntries(range(6).map((n) => [n, 3]))
+
+  const result = await claim(db, { running, free: 2, slots: 2 })
+
+  assert.partialDeepStrictEqual(result, { lines: [{ taken: 0, hasMore: false }] })
+})
+
+test('the jobs without a key take turns with those that have one', async (context) => {
+  const [db] = await connect(context)
+  await fill(db, 20)
+  await fill(db, 20, { key: `'k'` })
+  const keys = []
+  for (const _ of range(4)) keys.push(...(await claim(db, { slots: 1 })).keys)
+  assert.deepEqual(keys, ['', 'k', '', 'k'])
+})
 
 test('a claim counts the jobs of a concurrent claim against the limit', async (context) => {
   const [one, other] = await connect(context)

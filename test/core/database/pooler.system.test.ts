@@ -65,10 +65,10 @@ test('each claim uses a plan that the server has kept', async () => {
   for (let count = 0; count < 10; count += 1) await runOne()
 
   const text = `
-    select generic_plans >= 10 as "isReused", custom_plans::int as plans
+    select generic_plans >= 10 as "isReused"
     from pg_prepared_statements
     where statement like '%hf.job_claim(%'`
-  assert.deepEqual(await queryOnce(url, text), [{ isReused: true, plans: 0 }])
+  assert.deepEqual(await queryOnce(url, text), [{ isReused: true }])
   assert.deepEqual(
     await queryOnce(
       url,

@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { inlineSqlInEsbuild } from '../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { project } from '../../support/sim-project.ts'
 
@@ -70,6 +71,7 @@ async function runBundle(t: TestContext, startup: string): Promise<string> {
     entryPoints: [fileURLToPath(files.url('main.js'))],
     outfile: fileURLToPath(files.url('out.js')),
     bundle: true,
+    plugins: [inlineSqlInEsbuild],
     platform: 'node',
     format: 'esm',
     banner: {

@@ -34,8 +34,7 @@ comment on table  hf.migration          is 'Migrations that have been applied to
 comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> for one of its features, service for the service''s tables';
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
-const QUEUE = queueSql('waiting_event')
-const EVENT_FUNCTIONS = readSql(new URL('./queue/events.sql', import.meta.url))
+const QUEUE = queueSql('waiting_event', readSql(new URL('./queue/events.sql', import.meta.url)))
 
 /** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
 export const CORE_MIGRATIONS_MIN = 5
@@ -70,7 +69,6 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     releasedChecksum: '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276',
   },
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
-  { number: 6, name: 'turns_needs_6', sql: QUEUE.turns },
-  { number: 7, name: 'functions', sql: EVENT_FUNCTIONS + QUEUE.claim },
-  { number: 8, name: 'backfill', sql: QUEUE.backfill },
+  { number: 6, name: 'claim_needs_6', sql: QUEUE.claim },
+  { number: 7, name: 'backfill', sql: QUEUE.backfill },
 ]

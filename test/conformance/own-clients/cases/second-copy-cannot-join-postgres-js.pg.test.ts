@@ -7,6 +7,7 @@ import { build } from 'esbuild'
 import { job } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import postgres from 'postgres'
+import { inlineSqlInEsbuild } from '../../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 test("each copy can enqueue in a transaction, and neither commits apart from the other's", async (t) => {
@@ -19,6 +20,7 @@ test("each copy can enqueue in a transaction, and neither commits apart from the
     stdin: { contents, resolveDir },
     outfile,
     bundle: true,
+    plugins: [inlineSqlInEsbuild],
     packages: 'external',
     platform: 'node',
     format: 'esm',

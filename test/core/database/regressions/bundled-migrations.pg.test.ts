@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { inlineSqlInEsbuild } from '../../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { linkTemplate } from '../../../support/pglite-template.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
@@ -47,6 +48,7 @@ async function buildProgram(files: Project): Promise<string> {
     entryPoints: [fileURLToPath(files.url('main.js'))],
     outfile: fileURLToPath(files.url('out/main.js')),
     bundle: true,
+    plugins: [inlineSqlInEsbuild],
     platform: 'node',
     format: 'esm',
     minify: true,

@@ -17,7 +17,7 @@ const large = (label: unknown) => ({ item: `${String(label)} `.padEnd(INPUT_BYTE
 const MEASURE = `
   create table written (bytes int);
   create function measure() returns trigger language plpgsql as $$
-  begin insert into written values (length(jsonb_strip_nulls(to_jsonb(new))::text)); return null; end $$;
+  begin insert into public.written values (length(jsonb_strip_nulls(to_jsonb(new))::text)); return null; end $$;
   create trigger measure after insert or update on hf.job for each row execute function measure();
   create trigger measure after insert or update on hf.workflow_step for each row execute function measure()`
 

@@ -140,7 +140,7 @@ create type hf.KIND_progress as (
   chosen tid[],           -- The addresses of the items to lease, which are locked.
   ready_at timestamptz[], -- When each of them became ready.
   may_start_suspect boolean,
-  moment timestamptz,     -- The turns up to this time are due.
+  moment timestamptz,     -- When it has begun to serve the line.
   scopes text[],          -- Under shared limits, the scope of each item that is chosen or that runs on any worker.
   turns_left int,         -- Bounds the time of a claim. Reading a turn uses one, and visiting its account or key ten.
   has_more boolean,       -- True if another claim could take more at once.
@@ -405,16 +405,19 @@ end $$;
 -- merged turn for each rank and version of each, in the order in which to serve them. A merged turn has no ID if other
 -- claims have locked all its rows. Those claims then give it its next turn.
 create or replace function hf.KIND_pop_turns(
-  request hf.KIND_request, list_name text, since timestamptz, until timestamptz, wanted int,
+  request hf.KIND_request, list_name text, since timestamptz, wanted int,
   inout visited text[], inout turns_left int, out merged hf.KIND_turn[], out is_exhausted boolean
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   goal int := cardinality(visited) + wanted;
+  until timestamptz;
   head hf.KIND_turn[];
 begin
   merged := '{}';
   -- An account or a key can have many turns, so one batch of turns may not be enough.
   loop
+    -- Each scan reads the clock anew, so that it finds the turns that other claims have just added.
+    until := clock_timestamp();
     head := array(
       select due
       from hf.KIND_turn as due
@@ -428,6 +431,7 @@ begin
     );
     if cardinality(head) < wanted then
       -- The same scan now includes the turns that other claims have locked (claims-skip-locks).
+      until := clock_timestamp();
       head := head || array(
         select due
         from hf.KIND_turn as due
@@ -450,14 +454,15 @@ begin
       order by account, key, turn_at, id
     ),
     own as materialized (
-      -- All its turns. The ranks of an account move together, so that it gains nothing by using several priorities.
+      -- All its turns, including earlier ones that are locked, which can lead to older or more urgent items. The
+      -- ranks of an account move together, so that it gains nothing by using several priorities.
       select first.turn_at as place_at, first.id as place_id, later.*
       from first,
         lateral (
           select ctid as address, *
           from hf.KIND_turn
           where (line, account, key) = (first.line, first.account, first.key)
-            and turn_at >= first.turn_at
+            and turn_at >= since
             and (list = list_name) is true -- In this form, it cannot make the planner read the whole list.
             and version <= request.version
           order by turn_at
@@ -475,15 +480,15 @@ begin
       ))
       returning id
     )
-    select merged || array_agg(turn order by place_at, place_id, (turn).rank, (turn).from_at),
+    select merged || array_agg(turn order by place_at, place_id, (turn).rank, (turn).turn_at, first_id),
       visited || array_agg(distinct case (turn).key when '' then (turn).account else (turn).key end),
       turns_left - coalesce(sum(turns + 10), 0)
     into merged, visited, turns_left
     from (
-      select place_at, place_id, count(*) as turns,
+      select place_at, place_id, min(id) as first_id, count(*) as turns,
         row(
           min(id) filter (where id in (select id from deleted)),
-          place_at, min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by), list_name
+          min(turn_at), min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by), list_name
         )::hf.KIND_turn as turn
       from own
       group by place_at, place_id, rank, version, has_keys, line, account, tenant, key
@@ -494,8 +499,8 @@ begin
   end loop;
 end $$;
 
--- Divides "share" among the first keys of an account that have one rank and version. If "turn.id" is set, the account
--- gets a new turn if any of those keys remain.
+-- Divides "share" among the first keys of an account that have one rank and version. If this claim has deleted a turn of
+-- the account or of a key, the account gets a new turn if any keys remain.
 create or replace function hf.KIND_take_keys(
   inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
@@ -510,11 +515,12 @@ begin
   -- Keys can be held back or have no items, so the first ones may not fill the share.
   loop
     select * into visited, claim.turns_left, lanes, is_exhausted
-    from hf.KIND_pop_turns(request, list_name, turn.from_at, claim.moment, left_over, visited, claim.turns_left);
+    from hf.KIND_pop_turns(request, list_name, turn.from_at, left_over, visited, claim.turns_left);
     for position in 1 .. cardinality(lanes) loop
       share := hf.share_of(left_over, cardinality(lanes) - position);
       claim := hf.KIND_take_items(claim, request, lanes[position], share);
       left_over := goal - cardinality(claim.chosen);
+      turn.id := coalesce(turn.id, (lanes[position]).id);
     end loop;
     exit when left_over = 0 or is_exhausted or claim.turns_left <= 0;
   end loop;
@@ -560,9 +566,11 @@ begin
     elsif share > 0 then
       claim := hf.KIND_take_items(claim, request, turn, share);
     elsif turn.id is not null then
-      -- The turn of a paused account is postponed, so that claims do not keep reading it.
+      -- The turn of a paused account is postponed, so that claims do not keep reading it. Any other goes before the
+      -- account's turns that have just been served. The next claim meets it again, so passing it is not progress.
+      claim.turns_left := claim.turns_left + case when is_paused then 0 else 11 end;
       insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
-      values (clock_timestamp() + is_paused::int * interval '1 second', turn.from_at, turn.rank, turn.version,
+      values (claim.moment + is_paused::int * interval '1 second', turn.from_at, turn.rank, turn.version,
         turn.has_keys, turn.line, turn.account, '', '');
     end if;
 
@@ -594,7 +602,7 @@ begin
   -- Accounts can be paused or have few items, so the first ones may not fill the share.
   while taken < share loop
     select * into visited, claim.turns_left, merged, is_exhausted
-    from hf.KIND_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000), claim.moment,
+    from hf.KIND_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000),
       share - taken, visited, claim.turns_left);
     for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
@@ -614,7 +622,7 @@ begin
       served := served + 1;
       claim := hf.KIND_take_ranks(claim, request, own,
         share => least(room, hf.share_of(share - taken, cardinality(visited) - served)),
-        is_paused => running = 0 and (room = 0 or account = any(request.crashing)) is true);
+        is_paused => running = 0 and (request.room ->> account = '0' or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
       taken := cardinality(claim.chosen) - first;

@@ -1,6 +1,6 @@
 -- The table of turns, which `claim.sql` explains. KIND stands for the table of one kind of work, such as "job".
 --
--- This file is a migration, so it must not change once it is released.
+-- This file is part of a migration, so it must not change once it is released.
 
 -- Version 0.3 had two tables. Its workers cannot claim without them, and its running items can still finish.
 drop function if exists hf.add_KIND_turns cascade;

@@ -129,7 +129,7 @@ export class Line {
   /** Frees the slot of an item. Returns false if it had none. */
   free(item: ClaimedItem, outcome: Outcome | undefined): boolean {
     if (!this.#running.delete(item)) return false
-    if (this.hasBacklog || this.isShared) this.#dueMs = -Infinity
+    if (this.hasBacklog || this.isShared || this.isInFlight) this.#dueMs = -Infinity
     if (waitsForEnds(this.#limits))
       this.#addEnds({
         scope: scopeOf(item.name, item),

@@ -260,8 +260,7 @@ alter table hf.job_worker add column limits jsonb;
 comment on column hf.job_worker.limits is 'The limits of each name, with which operators are told why a job waits';
 `
 
-const QUEUE = queueSql('job')
-const FUNCTIONS = readSql(new URL('./functions.sql', import.meta.url))
+const QUEUE = queueSql('job', readSql(new URL('./functions.sql', import.meta.url)))
 
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
@@ -285,7 +284,6 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 8, name: 'statistics', sql: STATISTICS },
   { number: 9, name: 'worker_limits', sql: WORKER_LIMITS },
   { number: 10, name: 'errors', sql: ERRORS },
-  { number: 11, name: 'turns_needs_11', sql: QUEUE.turns },
-  { number: 12, name: 'functions', sql: FUNCTIONS + QUEUE.claim },
-  { number: 13, name: 'backfill', sql: QUEUE.backfill },
+  { number: 11, name: 'claim_needs_11', sql: QUEUE.claim },
+  { number: 12, name: 'backfill', sql: QUEUE.backfill },
 ]
