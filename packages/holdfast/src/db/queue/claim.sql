@@ -499,8 +499,8 @@ begin
   end loop;
 end $$;
 
--- Divides "share" among the first keys of an account that have one rank and version. If this claim has deleted a turn of
--- the account or of a key, the account gets a new turn if any keys remain.
+-- Divides "share" among the first keys of an account that have one rank and version. If this claim has deleted a turn
+-- of the account or of a key, the account gets a new turn if any keys remain.
 create or replace function hf.KIND_take_keys(
   inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
