@@ -26,7 +26,7 @@ export const workflowBugs: readonly Bug[] = [
   workflowBug(
     'journal-after-commit',
     'A transaction commits, and the journal is saved afterward.',
-    patch('run.ts', 'this.#statementsOf(save),\n    }', '[] }'),
+    patch('run.ts', 'this.#statementsOf(save, form),\n    }', '[] }'),
     patch(
       'run.ts',
       'if (prepared !== undefined) return',

@@ -20,6 +20,7 @@ import { recordOutcomes } from '../../../packages/holdfast/src/execution/work/ke
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { type Page, readTurns } from '../../../packages/holdfast/src/execution/work/turns.ts'
 import { fence } from '../../../packages/holdfast/src/features/jobs/lease.ts'
+import { withFenceSettings } from '../../../packages/holdfast/src/features/jobs/lock-waits.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -108,6 +109,9 @@ for (const isAnalyzed of [false, true]) {
       assert.deepEqual(await measure('renew', () => renew(db, JOB_TABLE, [one], 1)), [
         { state: 'held', wakes: 0 },
       ])
+      // PostgreSQL keeps the plan of the sixth execution.
+      const commit = withFenceSettings([fence(one, ['commit'], 'update')], 5_000)
+      for (let count = 0; count < 6; count += 1) await measure('commit', () => db.queryAll(commit))
       await measure('complete', () => db.queryAll([fence(one, ['complete', null])]))
       await measure('release', () => release(db, 'job', other, { status: 'failed' }))
       await measure('wake', () =>

@@ -10,8 +10,8 @@ import type { ServiceContext } from '../../execution/context/index.ts'
 import { executeTransaction } from '../../execution/index.ts'
 import { classifyError } from '../../execution/work/index.ts'
 import type { ClientSource } from '../../model/index.ts'
-import { fence, type JobLease } from './lease.ts'
-import { limitLockWait, withShortLockWaits } from './lock-waits.ts'
+import { fence, type FenceForm, type JobLease } from './lease.ts'
+import { withFenceSettings, withShortLockWaits } from './lock-waits.ts'
 import { addReceipts } from './receipts.ts'
 
 /** The time limits of a transaction of a job or a workflow. */
@@ -37,7 +37,7 @@ export interface FencedTransaction<T> {
   /** Runs the application's code. It is called again after a serialization conflict. */
   readonly work: (tx: Transaction, context: { readonly tx: unknown }) => Promise<T>
   /** Returns the statements that save the result, and that fail unless the attempt still holds the lease. */
-  readonly save: (result: T) => readonly FinalStatement[]
+  readonly save: (result: T, form: FenceForm) => readonly FinalStatement[]
 }
 
 /**
@@ -59,10 +59,12 @@ export async function commitFenced<T>(
   let hasStarted = false
   const run: typeof work = async (tx, context) => {
     if (!locksFirst && tx.client?.isolation.startsWith('read ') === false) throw new StrictClient()
-    if (locksFirst) await tx.queryAll(limitLockWait([fence(lease, ['lock'])], timeoutMs))
+    if (locksFirst) await tx.queryAll(withFenceSettings([fence(lease, ['lock'])], timeoutMs))
     hasStarted = true
     const result = await work(tx, context)
-    for (const statement of limitLockWait(save(result), timeoutMs)) tx.beforeCommit(statement)
+    // The application's own client skips the settings that an update needs.
+    const statements = save(result, locksFirst || tx.client !== undefined ? 'upsert' : 'update')
+    for (const statement of withFenceSettings(statements, timeoutMs)) tx.beforeCommit(statement)
     return result
   }
   try {

@@ -102,7 +102,7 @@ export {
 } from './enqueue.ts'
 export { commitFenced, type FencedTransaction, TRANSACTION_MS } from './fenced-commit.ts'
 export { WriteRetrier } from './write-retrier.ts'
-export { updateGroupSql, updateHeldSql } from './lease.ts'
+export { type FenceForm, updateGroupSql, updateHeldSql } from './lease.ts'
 export { withShortLockWaits } from './lock-waits.ts'
 export { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from './tables.ts'
 export {

@@ -7,7 +7,7 @@
  *       transaction commits before it or not at all.
  *   F2. It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { inMs, isHeldSql, type Statement } from '../../db/index.ts'
+import { inMs, isHeldSql, sqlTag, type Statement } from '../../db/index.ts'
 import { appendRecordSql, type Lease, renewSql } from '../../execution/work/index.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
@@ -22,21 +22,47 @@ const SAVE_PROGRESS = 'progress = coalesce($5::text::jsonb, job.progress)'
 const FAIL = 'hf.assert_job_held(false) is null'
 
 /**
- * Returns a statement that updates one row of `hf.job`, and fails unless that row meets `condition`. `key`
- * lists the name, the tenant and the ID. The other arguments refer to the row as `job`.
+ * The two ways to write a fence, which have the same effect.
  *
- * The statement is an upsert, because an upsert finds its row by the primary key whatever the statistics say,
- * and takes no predicate lock under serializable. If the job has been deleted, the statement inserts a
- * `canceled` row. The `returning` clause then fails, which rolls that row back.
+ * - `upsert` works in every transaction. It finds its row by the primary key whatever the statistics say, and takes
+ *   no predicate lock under serializable. If the job has been deleted, it inserts a `canceled` row. The `returning`
+ *   clause then fails, which rolls that row back.
+ * - `update` takes a third less of the server's time. It needs the settings of `withFenceSettings`, because a plan
+ *   that was made for a small table would scan it forever. Under serializable, it would conflict with other jobs.
+ *
+ * Rejected alternative: a function with its own settings. It saves two statements but no time, and would repeat the
+ * assignments and conditions of each fence.
  */
-export function updateHeldSql(key: string, assignments: string, condition: string): string {
-  return `
-    insert into hf.job as job (name, tenant, id, status)
-    values (${key}, 'canceled')
-    on conflict (name, tenant, id) do update
-    set ${assignments}
-    where case when ${condition} then true else ${FAIL} end
-    returning case when status = 'canceled' then ${FAIL} end`
+export type FenceForm = 'upsert' | 'update'
+
+/**
+ * Returns the statements that update one row of `hf.job`, and fail unless that row meets `condition`. `key`
+ * lists the name, the tenant and the ID. The other arguments refer to the row as `job`.
+ */
+export function updateHeldSql(
+  key: string,
+  assignments: string,
+  condition: string,
+): Readonly<Record<FenceForm, string>> {
+  return {
+    upsert: `
+      insert into hf.job as job (name, tenant, id, status)
+      values (${key}, 'canceled')
+      on conflict (name, tenant, id) do update
+      set ${assignments}
+      where case when ${condition} then true else ${FAIL} end
+      returning case when status = 'canceled' then ${FAIL} end`,
+    update: `
+      with held as (
+        update hf.job as job ${sqlTag('independent-write')}
+        set ${assignments}
+        where (name, tenant, id) = (${key})
+          and ${condition}
+        returning 1
+      )
+      select ${FAIL}
+      where not exists (select from held)`,
+  }
 }
 
 /** Returns the condition of every fence (F1, F2). */
@@ -53,7 +79,7 @@ const isLeasedSql = (owner: string, commits: string): string =>
  * - $7: the length of the lease in milliseconds.
  * - $8 and above: the values of the `FencedChange`.
  */
-const fencedSql = (assignments: string): string =>
+const fencedSql = (assignments: string) =>
   updateHeldSql(
     '$1, $2, $3::uuid',
     `${SAVE_PROGRESS}, ${assignments}`,
@@ -119,10 +145,14 @@ export type FencedChange =
   | readonly [kind: 'extend', ms: number, error: string | null]
 
 /** Returns the statement that fences a transaction (F1, F2). */
-export function fence(lease: JobLease, [kind, ...values]: FencedChange): Statement {
+export function fence(
+  lease: JobLease,
+  [kind, ...values]: FencedChange,
+  form: FenceForm = 'upsert',
+): Statement {
   const { name, tenant, id, owner, progress, commits, leaseMs } = lease
   const params = [name, tenant, id, owner, progress, commits, leaseMs, ...values]
-  return { text: FENCES[kind], params, isPlannedOnce: true }
+  return { text: FENCES[kind][form], params, isPlannedOnce: true }
 }
 
 /**

@@ -40,14 +40,23 @@ export function withShortLockWaits(database: Database): Pick<Database, 'queryAll
   }
 }
 
+const BEFORE_FENCE = `select set_config('lock_timeout', $1, true), set_config('enable_seqscan', 'off', true)`
+
+/** The application's deferred triggers run after the fence. */
+const AFTER_FENCE: FinalStatement = {
+  ...setLockTimeout(LOCK_MS_DEFAULT),
+  text: `select set_config('lock_timeout', $1, true), set_config('enable_seqscan', null, true)`,
+}
+
 /**
- * Surrounds the fence of a transaction that has `timeoutMs`. It makes the long wait, because its failure rolls back the
- * application's statements. `ConnectionShare` limits the number of such transactions.
+ * Surrounds the fence of a transaction that has `timeoutMs`. The fence then uses the primary key. It makes the long
+ * wait, because its failure rolls back the application's statements. `ConnectionShare` limits the number of such
+ * transactions.
  */
-export function limitLockWait(
+export function withFenceSettings(
   statements: readonly FinalStatement[],
   timeoutMs: number,
 ): readonly FinalStatement[] {
   const ms = Math.min(WAIT_MS.long, Math.ceil(timeoutMs / 2))
-  return [setLockTimeout(ms), ...statements, setLockTimeout(LOCK_MS_DEFAULT)]
+  return [{ ...setLockTimeout(ms), text: BEFORE_FENCE }, ...statements, AFTER_FENCE]
 }

@@ -42,6 +42,7 @@ import {
   type AttemptOptions,
   commitFenced,
   type FencedTransaction,
+  type FenceForm,
   correctRetention,
   deriveKey,
   recordingCalls,
@@ -319,7 +320,7 @@ export class WorkflowAttempt implements WorkAttempt {
         subject: 'the cancellation of its children',
         advice: 'Cancel them with `holdfast workflows cancel --all`',
         work,
-        save: ({ save }) => this.#statementsOf(save),
+        save: ({ save }, form) => this.#statementsOf(save, form),
       })
       return this.#accept(prepared, 1)
     } catch (error) {
@@ -477,8 +478,8 @@ export class WorkflowAttempt implements WorkAttempt {
    * Returns the statements of a save. One that ends the run then reads its events, while the row is locked. So an
    * event is either reported as left over, or its sender learns that it is too late.
    */
-  #statementsOf(save: Save): readonly FinalStatement[] {
-    const statements = toStatements(save)
+  #statementsOf(save: Save, form?: FenceForm): readonly FinalStatement[] {
+    const statements = toStatements(save, form)
     const hasEnded = save.row.next_status === 'completed'
     if (!hasEnded || Object.keys(this.#source.workflow.events).length === 0) return statements
     return [...statements, selectLeftOver(this.lease.id, (events) => (this.#leftOver = events))]
@@ -618,7 +619,7 @@ export class WorkflowAttempt implements WorkAttempt {
         ? "Raise it to at most 60 seconds in the step's options"
         : 'Move the slow work to a job',
       work,
-      save: ({ save }) => this.#statementsOf(save),
+      save: ({ save }, form) => this.#statementsOf(save, form),
     }
     // `db` opens the transaction in the caller's context, to which it may add its own.
     return runAsCaller(request, () =>

@@ -14,7 +14,13 @@ import { hash } from 'node:crypto'
 import { atMs, type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
 import type { Lease } from '../../execution/work/index.ts'
 import type { Job } from '../../model/index.ts'
-import { isFailureReason, REJECTED_CODE, updateGroupSql, updateHeldSql } from '../jobs/index.ts'
+import {
+  type FenceForm,
+  isFailureReason,
+  REJECTED_CODE,
+  updateGroupSql,
+  updateHeldSql,
+} from '../jobs/index.ts'
 import type { Journal } from './journal.ts'
 import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
@@ -337,7 +343,7 @@ function guardSql(given: Given): string {
 }
 
 /**
- * Caches the statement of a single save for each next status. One statement for all statuses would be slower,
+ * Caches the statement of a single save for each form and next status. One statement for all statuses would be slower,
  * because PostgreSQL sets up every assignment and trigger for each execution.
  */
 const savesByStatus = new Map<
@@ -352,10 +358,13 @@ const placeholder: Given = (column) =>
  * Returns the statement of a single save, and the column that each parameter holds. A status uses only some
  * of the columns, so the text is built with `{column}` placeholders, and those that occur are then numbered.
  */
-function buildSave(status: Row['next_status']): { text: string; columns: (keyof Row)[] } {
+function buildSave(
+  status: Row['next_status'],
+  form: FenceForm,
+): { text: string; columns: (keyof Row)[] } {
   const given = placeholder
   const key = `${given('name')}, ${given('tenant')}, ${given('id')}`
-  const text = updateHeldSql(key, assignmentsSql(given, status), guardSql(given))
+  const text = updateHeldSql(key, assignmentsSql(given, status), guardSql(given))[form]
   const columns = COLUMNS.filter((each) => text.includes(`{${each}}`))
   return {
     text: columns.reduce(
@@ -367,9 +376,13 @@ function buildSave(status: Row['next_status']): { text: string; columns: (keyof 
 }
 
 /** Returns the statements of a save. Unless it applies, they fail with an error for which `isFenced` is true. */
-export function toStatements({ row, statements }: Save): readonly Statement[] {
-  const save = savesByStatus.get(row.next_status) ?? buildSave(row.next_status)
-  savesByStatus.set(row.next_status, save)
+export function toStatements(
+  { row, statements }: Save,
+  form: FenceForm = 'upsert',
+): readonly Statement[] {
+  const key = `${form} ${row.next_status}`
+  const save = savesByStatus.get(key) ?? buildSave(row.next_status, form)
+  savesByStatus.set(key, save)
   return [
     { text: save.text, params: save.columns.map((each) => row[each] ?? null), isPlannedOnce: true },
     ...statements,
