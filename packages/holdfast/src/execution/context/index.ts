@@ -3,6 +3,7 @@
  */
 export type { Credentials, PublicOptions, ServiceContext } from './service-context.ts'
 export type { AccessMode, ServiceHooks } from './service-context.ts'
+export { lazyFunction, lazyObject } from './lazy.ts'
 export { type Role, runsBackground, runsJob, servesRequests } from './role.ts'
 export { throwUnlisted, useOf } from './use.ts'
 export type { KeyBinding, Placement, RoutingTarget, Shard, ShardRouter } from './shards.ts'

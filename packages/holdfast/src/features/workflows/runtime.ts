@@ -5,7 +5,12 @@ import { GroupCommit } from '../../execution/work/index.ts'
 import type { Wakeup } from '../../base/async/index.ts'
 import { assert } from '../../base/errors/index.ts'
 import { type Executor, frameworkExecutor, type Transaction, whenVisible } from '../../db/index.ts'
-import type { DeliveredEvent, ServiceContext, ServiceHooks } from '../../execution/context/index.ts'
+import {
+  type DeliveredEvent,
+  lazyObject,
+  type ServiceContext,
+  type ServiceHooks,
+} from '../../execution/context/index.ts'
 import {
   canStart,
   eventSourcesOf,
@@ -69,34 +74,40 @@ export class WorkflowRuntime {
   /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */
   readonly hooks: ServiceHooks = {
     openWriteScope: (context, { tx, bind, track }) => {
-      const withWorkflow: WithWorkflow = async (workflow, work) =>
-        work(this.open(context, tx, workflow))
-      const withStore: WithStore = async (jobs, work) => {
-        assertDeclared(context, jobs)
-        return work(this.jobs.openStore(context, tx, workflowValues))
-      }
-      const visible: WithStore = bind((jobs, work) =>
-        track(whenVisible(context.database, withStore(jobs, work))),
-      )
-      const workflows = createWorkflowWriter(
-        bind((workflow, work) => track(withWorkflow(workflow, work))),
-        bind((jobs, work) => track(withStore(jobs, work))),
-        visible,
-      )
+      const workflows = lazyObject(() => {
+        const withWorkflow: WithWorkflow = async (workflow, work) =>
+          work(this.open(context, tx, workflow))
+        const withStore: WithStore = async (jobs, work) => {
+          assertDeclared(context, jobs)
+          return work(this.jobs.openStore(context, tx, workflowValues))
+        }
+        const visible: WithStore = bind((jobs, work) =>
+          track(whenVisible(context.database, withStore(jobs, work))),
+        )
+        return createWorkflowWriter(
+          bind((workflow, work) => track(withWorkflow(workflow, work))),
+          bind((jobs, work) => track(withStore(jobs, work))),
+          visible,
+        )
+      })
       return { members: { workflows } }
     },
     openReadScope: (context, tx, onIndirectRead) => ({
-      workflows: createWorkflowReader(toRead(context, frameworkExecutor(tx), onIndirectRead)),
+      workflows: createWorkflowReader(
+        captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
+      ),
     }),
-    openPrepareScope: (context, { abort, onIndirectRead }) => {
-      const withStore = toRead(context, context.database, onIndirectRead)
-      const wait = createWorkflowWait(withStore, () => ({
-        world: context.world,
-        abort,
-        watch: ([, , id], wakeup) => this.#watch(id, wakeup),
-      }))
-      return { workflows: { ...createWorkflowReader(withStore), wait: captureContext()(wait) } }
-    },
+    openPrepareScope: (context, { abort, bind, onIndirectRead }) => ({
+      workflows: lazyObject(() => {
+        const withStore = bind(toRead(context, context.database, onIndirectRead))
+        const wait = createWorkflowWait(withStore, () => ({
+          world: context.world,
+          abort,
+          watch: ([, , id], wakeup) => this.#watch(id, wakeup),
+        }))
+        return { ...createWorkflowReader(withStore), wait: bind(wait) }
+      }),
+    }),
     afterEvents: async (context, tx, events) => {
       for (const each of events)
         if (each.subscription.isAwaitedByWorkflow === true) await this.#deliver(context, tx, each)
@@ -186,12 +197,11 @@ function toRead(
   executor: Executor,
   onIndirectRead?: () => void,
 ): WithStore {
-  const withStore: WithStore = async (jobs, work) => {
+  return async (jobs, work) => {
     assertDeclared(context, jobs)
     const store = openReadStore(context, executor, workflowValues)
     return whenVisible(context.database, work(store)).finally(onIndirectRead)
   }
-  return captureContext()(withStore)
 }
 
 function assertDeclared({ service }: ServiceContext, jobs: readonly Job[]): void {

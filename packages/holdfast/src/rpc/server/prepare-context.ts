@@ -1,7 +1,12 @@
 /**
  * The context passed to a handler's prepare phase.
  */
-import { type ServiceContext, useOf } from '../../execution/context/index.ts'
+import {
+  lazyFunction,
+  lazyObject,
+  type ServiceContext,
+  useOf,
+} from '../../execution/context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import {
   type BindToContext,
@@ -24,8 +29,8 @@ interface PrepareScope {
 }
 
 /**
- * Creates the context for one request or event. The `AbortSignal` is created only if the handler
- * reads it. Its functions act for the current operation, wherever they are called.
+ * Turns `subject` into the context for one request or event. The `AbortSignal` is created only if the
+ * handler reads it. Its functions act for the current operation, wherever they are called.
  */
 export function createPrepareContext<Subject extends object>(
   subject: Subject,
@@ -34,17 +39,17 @@ export function createPrepareContext<Subject extends object>(
   { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const context: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
-    ...subject,
+  const members: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
     principal: currentPrincipal(),
-    call: bindCall(bind, refuseInsideRead(call)),
+    call: lazyFunction(() => bindCall(bind, refuseInsideRead(call))),
     use: useOf(serviceContext),
-    log: createLogger(serviceContext),
+    log: lazyObject(() => bind(createLogger)(serviceContext)),
     read: bind((work) => trackRead(() => runRead(serviceContext, deadline, work))),
   }
+  const context = Object.assign(subject, members)
   Object.defineProperty(context, TIMED, { value: timed })
   Object.defineProperty(context, 'signal', SIGNAL)
-  const scope = { abort: timed, onIndirectRead }
+  const scope = { abort: timed, bind, onIndirectRead }
   for (const hooks of serviceContext.hooks ?? [])
     Object.assign(context, hooks.openPrepareScope?.(serviceContext, scope))
   // The features have added the remaining members.
