@@ -9,7 +9,8 @@
 export type WireValue = string | Buffer | null
 
 const int16 = (n: number): string => String.fromCharCode((n >> 8) & 0xff, n & 0xff)
-const int32 = (n: number): string => int16(n >> 16) + int16(n)
+const int32 = (n: number): string =>
+  String.fromCharCode((n >> 24) & 0xff, (n >> 16) & 0xff, (n >> 8) & 0xff, n & 0xff)
 const message = (type: string, body: string): string => type + int32(4 + body.length) + body
 
 function toBytes(value: string | Buffer): string {

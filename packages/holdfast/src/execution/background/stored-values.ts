@@ -77,7 +77,8 @@ export class StoredValues {
     what: string,
   ): Promise<unknown> => {
     const read = (): unknown => this.upcastStored(schema, current, text, version, what)
-    const result = await validate(schema, read())
+    const verdict = validate(schema, read())
+    const result = verdict instanceof Promise ? await verdict : verdict
     if (result.issues === undefined) return result.value
     if (text !== null && mayHaveMarks(text)) {
       // The value may predate its schema, which then converts a `Date` as it would for a new value.

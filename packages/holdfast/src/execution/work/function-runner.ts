@@ -106,6 +106,8 @@ class ObservedSignal extends TimedSignal {
   }
 }
 
+const NO_INTERRUPTIONS: ReadonlySet<Interruption> = new Set()
+
 /** The runner of one call of a function. */
 export class FunctionRunner {
   readonly #context: ServiceContext
@@ -113,9 +115,9 @@ export class FunctionRunner {
   readonly #id: string
   readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
   /** In the order in which they have occurred. The first one decides how the attempt ends. */
-  readonly #interruptions = new Set<Interruption>()
-  readonly #graceEnded = Promise.withResolvers<never>()
+  #interruptions = NO_INTERRUPTIONS
   readonly #cancelTimers: (() => void)[] = []
+  #stopWaiting: ((error: Error) => void) | undefined
   #state: 'new' | 'running' | 'returned' | 'abandoned' = 'new'
 
   /** `subject` names the work in errors, as in `job 'welcome'`. `id` identifies the job or the run in the log. */
@@ -145,7 +147,7 @@ export class FunctionRunner {
     if (isOver || this.#interruptions.has(reason)) return
     // Work that cannot be stopped may as well finish. The fence then decides whether the lease is really lost.
     if (reason === 'unconfirmed' && !this.#abort.isObserved) return
-    this.#interruptions.add(reason)
+    this.#interruptions = new Set(this.#interruptions).add(reason)
     const { graceMs } = RULES[reason]
     if (graceMs !== undefined && this.#state === 'running')
       this.#after(graceMs, () => this.#abandon())
@@ -167,7 +169,10 @@ export class FunctionRunner {
     })
     let cause: unknown
     try {
-      const result = await Promise.race([work(), this.#graceEnded.promise])
+      const result = await new Promise<T>((resolve, reject) => {
+        this.#stopWaiting = reject
+        Promise.resolve(work()).then(resolve, reject)
+      })
       if ([...this.#interruptions].every((reason) => this.#keepsResult(reason, result)))
         return result
     } catch (error) {
@@ -176,7 +181,7 @@ export class FunctionRunner {
       if (!(error instanceof InterruptedError)) cause = error
     } finally {
       if (this.#state === 'running') this.#state = 'returned'
-      for (const cancel of this.#cancelTimers) cancel()
+      for (const cancel of this.#cancelTimers.splice(0)) cancel()
     }
     throw this.createError(cause)
   }
@@ -215,7 +220,7 @@ export class FunctionRunner {
 
   #abandon(): void {
     this.#state = 'abandoned'
-    this.#graceEnded.reject(this.createError())
+    this.#stopWaiting?.(this.createError())
   }
 
   #after(ms: number, callback: () => void): void {

@@ -6,7 +6,7 @@ import { unconfirmedMsMax } from './lease-duration.ts'
 import { type Database, isHeldSql, isOwnedSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
 import { BackgroundLoop } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
-import type { Lease, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
+import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
 import { storeRenewalsSql } from './renewals.ts'
 import { renewSql } from './transitions.ts'
@@ -74,18 +74,16 @@ export class LeaseKeeper {
   }
 
   /** Runs an attempt, and renews its lease meanwhile. */
-  run(
-    attempt: WorkAttempt,
-    queue: QueueDefinition,
-    claimedMs: number,
-  ): ReturnType<WorkAttempt['run']> {
+  async run(attempt: WorkAttempt, queue: QueueDefinition, claimedMs: number): Promise<Outcome> {
     const held: Held = { attempt, queue, confirmedMs: claimedMs }
     this.#held.add(held)
     if (this.#isIdle) this.#loop.wake()
-    return attempt.run().finally(() => {
+    try {
+      return await attempt.run()
+    } finally {
       held.cancelExpiry?.()
       this.#held.delete(held)
-    })
+    }
   }
 
   /** Looks for cancellations now. */

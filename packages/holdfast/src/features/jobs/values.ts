@@ -39,7 +39,7 @@ export async function encodeValue(
 }
 
 /** Parses stored JSON text. Only an input has a `version`. */
-export async function decodeValue(
+export function decodeValue(
   job: Job,
   part: 'input' | 'result' | 'checkpoint',
   text: string | null,
@@ -47,8 +47,9 @@ export async function decodeValue(
 ): Promise<unknown> {
   const schema = job[part]
   const what = `the stored ${part} of '${job.name}'`
-  if (text === null && part !== 'input') return undefined
-  if (schema === undefined) throw invalidValue(`this release has no schema for ${what}`)
+  if (text === null && part !== 'input') return Promise.resolve()
+  if (schema === undefined)
+    return Promise.reject(invalidValue(`this release has no schema for ${what}`))
   return parseStored(schema, job, text, version, what)
 }
 

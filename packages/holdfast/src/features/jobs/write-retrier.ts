@@ -16,8 +16,9 @@ const LOG_INTERVAL_MS = 60_000
 export class WriteRetrier {
   readonly #context: ServiceContext
   readonly #id: string
-  readonly #gaveUp = Promise.withResolvers<false>()
-  readonly #cancelTimers: (() => void)[] = []
+  /** Each function ends a wait. */
+  readonly #onClose: (() => void)[] = []
+  #isClosed = false
   #loggedMs = -Infinity
 
   /** `id` identifies the job or the run in the log. */
@@ -32,7 +33,7 @@ export class WriteRetrier {
    */
   async persist<T>(
     write: (previousError: unknown) => Promise<T>,
-    mayRepeat: (error: unknown) => boolean = () => true,
+    mayRepeat?: (error: unknown) => boolean,
   ): Promise<T> {
     const { clock, random } = this.#context.world
     const { firstMs, delayMsMax, totalMsMax } = RETRIES
@@ -42,7 +43,8 @@ export class WriteRetrier {
         return await write(previous)
       } catch (error) {
         const isWaiting = classifyError(error, 'write') === 'waiting'
-        if (!isWaiting || !mayRepeat(error) || clock.monotonicMs() >= untilMs) throw error
+        if (!isWaiting || mayRepeat?.(error) === false || clock.monotonicMs() >= untilMs)
+          throw error
         previous = error
       }
       this.#log(previous)
@@ -53,18 +55,21 @@ export class WriteRetrier {
 
   /** Waits before a repetition. Returns false if the retrier has given up meanwhile. */
   sleep(ms: number): Promise<boolean> {
-    const delay = new Promise<true>((resolve) => this.#after(ms, () => resolve(true)))
-    return Promise.race([delay, this.#gaveUp.promise])
+    return new Promise((resolve) => {
+      if (this.#isClosed) return resolve(false)
+      const cancel = this.#context.world.timers.after(ms, () => resolve(true))
+      this.#onClose.push(cancel, () => resolve(false))
+    })
   }
 
   /** Stops repeating after `HANDOVER_MS`. */
   giveUpSoon(): void {
-    this.#after(HANDOVER_MS, () => this.#gaveUp.resolve(false))
+    this.#onClose.push(this.#context.world.timers.after(HANDOVER_MS, () => this.close()))
   }
 
   close(): void {
-    for (const cancel of this.#cancelTimers) cancel()
-    this.#gaveUp.resolve(false)
+    this.#isClosed = true
+    for (const endWait of this.#onClose) endWait()
   }
 
   #log(error: unknown): void {
@@ -76,9 +81,5 @@ export class WriteRetrier {
       'the database has not accepted a write, which is being repeated',
       fields,
     )
-  }
-
-  #after(ms: number, callback: () => void): void {
-    this.#cancelTimers.push(this.#context.world.timers.after(ms, callback))
   }
 }
