@@ -17,7 +17,7 @@ const START = ['begin, insert hf.job', 'commit']
 const CLAIM = 'select, update hf.job'
 
 /** The two selects set and restore the lock timeout of the save. */
-const SAVE_WITH_STEP = 'select, insert hf.job, select, commit'
+const SAVE_WITH_STEP = 'select, update hf.job, select, commit'
 
 /** The number of these depends on the time that has passed. */
 const isPeriodic = (text: string): boolean =>

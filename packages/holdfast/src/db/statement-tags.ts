@@ -50,5 +50,9 @@ export const LOCKING_FUNCTIONS: readonly string[] = [
   'hf.try_hold_bucket',
 ]
 
-/** Matches a statement that stores a job, a run or an event. An application can enqueue in its own, untagged SQL. */
-export const STORES_WORK: RegExp = /\binsert into hf\.(?:job|outbox|workflow_event)\b|\bhf\.enqueue/
+/**
+ * Matches a statement that stores a job, a run or an event, or the fence that saves a job or a run. An application can
+ * enqueue in its own, untagged SQL.
+ */
+export const STORES_WORK: RegExp =
+  /\binsert into hf\.(?:job|outbox|workflow_event)\b|\bhf\.enqueue|\bhf\.assert_job_held\(false/
