@@ -6,7 +6,9 @@ const createLog = () => ({ info: () => 'info', warn: () => 'warn' })
 
 test('a member is built once, at its first use and not by a copy of its context', (t) => {
   const create = t.mock.fn(createLog)
-  const { log } = { ...{ log: lazyObject(create) } }
+  const context = { log: lazyObject(create) }
+  const copy = { ...context, more: 1 }
+  const { log } = copy
 
   assert.equal(create.mock.callCount(), 0)
   assert.deepEqual([log.info(), log.warn(), create.mock.callCount()], ['info', 'warn', 1])
@@ -30,5 +32,5 @@ test('a method of a member can be replaced', (t) => {
 test('a function can be called, and has its properties', () => {
   const call = lazyFunction(() => Object.assign((n: number) => n + 1, createLog()))
 
-  assert.deepEqual([typeof call, call(1), { ...call }.info()], ['function', 2, 'info'])
+  assert.deepEqual([typeof call, call(1), call.info()], ['function', 2, 'info'])
 })

@@ -40,13 +40,12 @@ export function createPrepareContext<Subject extends object>(
 ): Subject & BasePrepareContext {
   const bind = captureContext()
   const members: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
-    principal: currentPrincipal(),
     call: lazyFunction(() => bindCall(bind, refuseInsideRead(call))),
     use: useOf(serviceContext),
     log: lazyObject(() => bind(createLogger)(serviceContext)),
     read: bind((work) => trackRead(() => runRead(serviceContext, deadline, work))),
   }
-  const context = Object.assign(subject, members)
+  const context: Subject = Object.assign(subject, { principal: currentPrincipal() }, members)
   Object.defineProperty(context, TIMED, { value: timed })
   Object.defineProperty(context, 'signal', SIGNAL)
   const scope = { abort: timed, bind, onIndirectRead }
