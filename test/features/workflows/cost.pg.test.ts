@@ -13,13 +13,10 @@ import { database, defaults, log, rooms, undoable, WorkflowRig, trips } from './
 
 const START = ['begin, insert hf.job', 'commit']
 
-/** A poll for ready runs precedes it. All runs that are ready share both. */
-const CLAIM = 'select, update hf.job'
-
 /** The two selects set and restore the lock timeout of the save. */
 const SAVE_WITH_STEP = 'select, update hf.job, select, commit'
 
-/** The number of these depends on the time that has passed. */
+/** The number of polls and claims depends on the time that has passed. `test/features/cost` counts the claims. */
 const isPeriodic = (text: string): boolean =>
   text.includes(sqlTag('job-poll')) || !/\bhf\.(job|workflow_\w+)\b|\blog\b|^commit/.test(text)
 
@@ -49,7 +46,6 @@ test('a transaction costs one commit and two round trips, or one if it defers it
 
   assert.deepEqual(await listRoundTrips(trip), [
     ...START,
-    CLAIM,
     'begin, insert log',
     SAVE_WITH_STEP,
     `begin, insert log, ${SAVE_WITH_STEP}`,
@@ -67,5 +63,5 @@ test('a call costs one save, which also records the outcome of the call before i
   })
   const save = 'select, update hf.job'
 
-  assert.deepEqual(await listRoundTrips(trip), [...START, CLAIM, save, save, save])
+  assert.deepEqual(await listRoundTrips(trip), [...START, save, save, save])
 })
