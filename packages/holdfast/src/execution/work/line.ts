@@ -49,6 +49,8 @@ export class Line {
   servedBy = 0
   /** The monotonic time from which there may be items to claim. */
   #dueMs = Infinity
+  /** The monotonic time of the last `lookIn`. */
+  #askedMs = -Infinity
   /** The monotonic time before which it claims nothing, because of its `rate.max`. */
   #pausedUntilMs = -Infinity
   /** Where the next scan of its turns begins, by the database's clock. */
@@ -96,7 +98,8 @@ export class Line {
 
   /** Makes the worker claim after at most this time. */
   lookIn(ms: number): void {
-    this.#dueMs = Math.min(this.#dueMs, this.#nowMs + Math.ceil(ms))
+    this.#askedMs = this.#nowMs
+    this.#dueMs = Math.min(this.#dueMs, this.#askedMs + Math.ceil(ms))
   }
 
   /** Call it when a sweep has found the first turn of the line, which can lie before the cursor. */
@@ -104,6 +107,13 @@ export class Line {
     this.#sweptMs = Math.min(this.#sweptMs, firstMs - 1)
     this.hasBacklog = firstMs <= nowMs
     this.lookIn(Math.max(0, firstMs - nowMs))
+  }
+
+  /** Call it when a sweep that began at the monotonic time `startedMs` has found no turn. */
+  onSweptEmpty(startedMs: number): void {
+    if (this.#askedMs >= startedMs) return
+    this.#dueMs = Infinity
+    this.hasBacklog = false
   }
 
   /** True if a rule applies to an item that only a claim enforces. */
@@ -129,7 +139,7 @@ export class Line {
   /** Frees the slot of an item. Returns false if it had none. */
   free(item: ClaimedItem, outcome: Outcome | undefined): boolean {
     if (!this.#running.delete(item)) return false
-    if (this.hasBacklog || this.isShared || this.isInFlight) this.#dueMs = -Infinity
+    if (this.hasBacklog || this.isShared || this.isInFlight) this.lookIn(0)
     if (waitsForEnds(this.#limits))
       this.#addEnds({
         scope: scopeOf(item.name, item),
