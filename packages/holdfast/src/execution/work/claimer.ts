@@ -27,8 +27,14 @@ const CLAIMS_MAX = 3
 /** Bounds the items of one claim. The process runs them while the database works on the next claim. */
 const CLAIM_SLOTS_MAX = 250
 
-/** Bounds the lines with a backlog that share the slots of one claim, because each costs several statements. */
-const BACKLOGS_MAX = 8
+/** Each line costs a claim several statements, so a backlog gets this part of the worker's slots at once. */
+const PORTION = 1 / 16
+
+/**
+ * While a backlog keeps most slots busy, claims are `ms` apart, so that each fills several. So are claims on a guess.
+ * A claim costs as much as many items, but with fewer than `usedMin` running items, an idle slot would cost more.
+ */
+const GATHER = { ms: 20, usedMin: 12 }
 
 /** A claim takes no more completions once it has this many characters of them. */
 const COMPLETION_CHARS_MAX = 1_000_000
@@ -70,6 +76,8 @@ export class Claimer<Item extends ClaimedItem> {
   #freeSlots: number
   #claims = 0
   #claimsInFlight = 0
+  /** The monotonic time at which the last claim was sent. */
+  #sentMs = -Infinity
   /** The running suspect or the claim that may take one, and the time until which no other may start. */
   #suspect: { readonly holder: object; readonly untilMs: number } | undefined
 
@@ -177,14 +185,30 @@ export class Claimer<Item extends ClaimedItem> {
   async #step(): Promise<number> {
     // The items that end at the same moment share a claim.
     await drainMicrotasks()
+    let gatherMs = 0
     while (this.#claimsInFlight < CLAIMS_MAX) {
       const parts = this.#selectParts()
       if (parts.length === 0) break
+      gatherMs = this.#gatherMs(parts)
+      if (gatherMs > 0) break
       this.#owner.spawn(this.#claim(parts))
     }
     const nowMs = this.#nowMs
-    const waitsMs = this.#lines.map(({ dueMs }) => dueMs - nowMs).filter((ms) => ms > 0)
-    return Math.min(IDLE_MS, ...waitsMs)
+    const waitsMs = [gatherMs, ...this.#lines.map(({ dueMs }) => dueMs - nowMs)]
+    return Math.min(IDLE_MS, ...waitsMs.filter((ms) => ms > 0))
+  }
+
+  /** Returns how much longer a claim should wait for more slots to become free. */
+  #gatherMs(parts: readonly Part[]): number {
+    const used = this.#lines.reduce((sum, { usedSlots }) => sum + usedSlots, 0)
+    const isWorkerBusy = isNearlyFull(used, this.#freeSlots)
+    const mayWait = parts.every(
+      ({ line }) =>
+        line.hasBacklog
+          ? isWorkerBusy || isNearlyFull(line.usedSlots, line.freeSlots)
+          : line.isGuess && !line.hasWrites && used >= GATHER.usedMin,
+    )
+    return mayWait ? this.#sentMs + GATHER.ms - this.#nowMs : 0
   }
 
   /** Returns the lines of the next claim. */
@@ -197,12 +221,14 @@ export class Claimer<Item extends ClaimedItem> {
       .filter((line) => !line.isInFlight && (line.hasWrites || slotsOf(line) > 0))
       .toSorted((one, other) => one.usedSlots - other.usedSlots || one.servedBy - other.servedBy)
     const alone = waiting.find(({ claimsAlone }) => claimsAlone)
-    let backlogs = 0
+    const portion = Math.ceil(PORTION * (this.#kind.slots ?? Infinity))
+    let left = Math.min(this.#freeSlots, CLAIM_SLOTS_MAX)
     return (alone ? [alone] : waiting)
       .map((line) => {
-        const slots = slotsOf(line)
-        if (slots > 0 && line.hasBacklog) backlogs += 1
-        return { line, slots: line.hasBacklog && backlogs > BACKLOGS_MAX ? 0 : slots }
+        // The backlogs that come too late for a portion wait for a later claim.
+        const slots = line.hasBacklog && left <= 0 ? 0 : slotsOf(line)
+        if (line.hasBacklog) left -= Math.min(slots, portion)
+        return { line, slots }
       })
       .filter(({ line, slots }) => slots > 0 || line.hasWrites)
   }
@@ -233,7 +259,7 @@ export class Claimer<Item extends ClaimedItem> {
       lines: asked.map((each) => each.request),
       completions: completions.map(({ json }) => json),
     }
-    const sentMs = this.#nowMs
+    const sentMs = (this.#sentMs = this.#nowMs)
     let result: Claim<Item> | undefined
     this.#reserve(parts, request)
     try {
@@ -283,6 +309,11 @@ export class Claimer<Item extends ClaimedItem> {
     const ms = isolationMs(item.crashes)
     if (ms > 0) this.#suspect = { holder: item, untilMs: sentMs + ms }
   }
+}
+
+/** True if less than a quarter of many slots is free. */
+function isNearlyFull(used: number, free: number): boolean {
+  return used >= GATHER.usedMin && 3 * free < used
 }
 
 function takeCompletions(parts: readonly Part[]): readonly PendingCompletion[] {

@@ -45,6 +45,8 @@ export class Line {
   /** True if it had a turn that was due when that was last known. */
   hasBacklog = false
   hasSuspects = false
+  /** True if it is due only because of `guess`. */
+  isGuess = false
   /** The number of the last claim that has given it items. */
   servedBy = 0
   /** The monotonic time from which there may be items to claim. */
@@ -98,8 +100,16 @@ export class Line {
 
   /** Makes the worker claim after at most this time. */
   lookIn(ms: number): void {
+    this.isGuess &&= ms > 0
     this.#askedMs = this.#nowMs
     this.#dueMs = Math.min(this.#dueMs, this.#askedMs + Math.ceil(ms))
+  }
+
+  /** Makes the worker claim although nothing says that there are items. */
+  guess(): void {
+    if (this.#dueMs <= this.#nowMs) return
+    this.lookIn(0)
+    this.isGuess = true
   }
 
   /** Call it when a sweep has found the first turn of the line, which can lie before the cursor. */
@@ -139,7 +149,8 @@ export class Line {
   /** Frees the slot of an item. Returns false if it had none. */
   free(item: ClaimedItem, outcome: Outcome | undefined): boolean {
     if (!this.#running.delete(item)) return false
-    if (this.hasBacklog || this.isShared || this.isInFlight) this.lookIn(0)
+    if (this.hasBacklog || this.isShared) this.lookIn(0)
+    else if (this.isInFlight) this.guess()
     if (waitsForEnds(this.#limits))
       this.#addEnds({
         scope: scopeOf(item.name, item),
@@ -156,6 +167,7 @@ export class Line {
     const limits = this.#limits
     const held = heldAccounts.filter((each) => each.name === name)
     this.#dueMs = Infinity
+    this.isGuess = false
     this.#fromMs = Math.min(this.#fromMs, this.#sweptMs)
     this.#sweptMs = Infinity
     this.#sentEnds = [...this.#ends.values()]
