@@ -37,7 +37,7 @@ async function postAndRead(
 
 for (const [name, options, isSharded, recorded] of [
   ['replicas', {}, false, 3],
-  ['a faulty broker', { broker: 'faulty' }, false, 1],
+  ['a faulty broker', { broker: 'faulty' }, false, 3],
   ['a sharded reader', {}, true, 3],
 ] as const) {
   test(`with ${name} and all faults, a response has the caller's write or is marked as stale`, async () => {

@@ -159,7 +159,7 @@ describe('a handler failure that no fault explains is a violation', () => {
       })
 
     for (const [error, recorded] of [
-      ['reports.reactsToFailure HF_HANDLER_FAILED', 5],
+      ['reports.reactsToFailure HF_HANDLER_FAILED', 14],
       ['reports.insert HF_DB_READ_ONLY', 8],
     ] as const) {
       const isReached = (): boolean => errors.has(error)
