@@ -24,7 +24,7 @@ async function fill(
   )
   await using rig = await startCountedWorker(types, { jobConcurrency })
   for (const each of types) await rig.jobs.enqueueMany(each, entries(600 / types.length))
-  await rig.time.advance(1_000)
+  await rig.time.advance(1_000, 2)
   return types.map((_, n) => started.filter((each) => each === n).length)
 }
 

@@ -11,6 +11,7 @@
  *     reason, takes its slot back and is repeated alone.
  */
 import { drainMicrotasks } from '../../base/world/index.ts'
+import { currentContext, runInContext } from '../../telemetry/index.ts'
 import { BackgroundLoop } from '../background/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { type Claim, claim, type ClaimRequest } from './claim.ts'
@@ -139,7 +140,8 @@ export class Claimer<Item extends ClaimedItem> {
   /** True if another item may be waiting for a slot that an item of this line has. */
   isSlotWanted(line: Line): boolean {
     const nowMs = this.#nowMs
-    if ((line.hasBacklog || line.dueMs <= nowMs) && !this.hasRoom(line)) return true
+    const isAwaited = line.hasBacklog || (line.dueMs <= nowMs && !line.isGuess)
+    if (isAwaited && !this.hasRoom(line)) return true
     const isStarved = (each: Line): boolean =>
       each.hasBacklog &&
       each.usedSlots < line.usedSlots &&
@@ -155,6 +157,7 @@ export class Claimer<Item extends ClaimedItem> {
     return new Promise((resolve) => {
       line.completions.push({
         json,
+        operation: currentContext(),
         resolve: (isApplied) => {
           if (!isApplied) this.#hold(line, item)
           resolve(isApplied)
@@ -202,11 +205,10 @@ export class Claimer<Item extends ClaimedItem> {
   #gatherMs(parts: readonly Part[]): number {
     const used = this.#lines.reduce((sum, { usedSlots }) => sum + usedSlots, 0)
     const isWorkerBusy = isNearlyFull(used, this.#freeSlots)
-    const mayWait = parts.every(
-      ({ line }) =>
-        line.hasBacklog
-          ? isWorkerBusy || isNearlyFull(line.usedSlots, line.freeSlots)
-          : line.isGuess && !line.hasWrites && used >= GATHER.usedMin,
+    const mayWait = parts.every(({ line }) =>
+      line.hasBacklog
+        ? isWorkerBusy || isNearlyFull(line.usedSlots, line.freeSlots)
+        : line.isGuess && !line.hasWrites && used >= GATHER.usedMin,
     )
     return mayWait ? this.#sentMs + GATHER.ms - this.#nowMs : 0
   }
@@ -263,7 +265,10 @@ export class Claimer<Item extends ClaimedItem> {
     let result: Claim<Item> | undefined
     this.#reserve(parts, request)
     try {
-      result = await claim<Item>(this.#context.database, this.#kind, request)
+      const send = (): Promise<Claim<Item>> => claim(this.#context.database, this.#kind, request)
+      // Traces and the simulator see the claim as the commit of the first job that it completes.
+      const operation = completions[0]?.operation
+      result = await (operation === undefined ? send() : runInContext(operation, send))
     } catch (error) {
       this.#owner.lostClaims.add(request.owner, error)
       // One of the completions may be the cause. The next claim has none of them.

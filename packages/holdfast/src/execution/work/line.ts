@@ -3,6 +3,7 @@
  * I/O.
  */
 import { type ActiveOverride, NO_OVERRIDES } from '../../policy/index.ts'
+import type { OperationContext } from '../../telemetry/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import type { LineReport } from './claim.ts'
 import { isolationMs } from './crashes.ts'
@@ -29,6 +30,8 @@ export type Polled = Pick<Poll, 'timersFromMs' | 'heldAccounts'>
 /** A completion that waits for the next claim. */
 export interface PendingCompletion {
   readonly json: string
+  /** The operation of the attempt. */
+  readonly operation: OperationContext | undefined
   readonly resolve: (isApplied: boolean) => void
 }
 
