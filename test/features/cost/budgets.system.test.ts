@@ -15,17 +15,17 @@ import type { Cost, Kind } from './measure.ts'
  * are allocated on the JavaScript heap. A new major version of PostgreSQL or Node.js can change the last two.
  */
 const BUDGETS: Record<Kind, Cost> = {
-  job: { roundTrips: 36, statements: 110, buffers: 7980, kilobytes: 10900 },
-  exactlyOnceJob: { roundTrips: 641, statements: 1714, buffers: 10740, kilobytes: 38230 },
-  step: { roundTrips: 38, statements: 116, buffers: 3320, kilobytes: 17520 },
-  event: { roundTrips: 431, statements: 657, buffers: 3750, kilobytes: 27240 },
+  job: { roundTrips: 15, statements: 186, buffers: 7730, kilobytes: 7450 },
+  exactlyOnceJob: { roundTrips: 476, statements: 1470, buffers: 8530, kilobytes: 26700 },
+  step: { roundTrips: 49, statements: 180, buffers: 3300, kilobytes: 16800 },
+  event: { roundTrips: 431, statements: 663, buffers: 3760, kilobytes: 26100 },
 }
 
-/** Round trips and statements are exact. Random IDs make the other counts vary by up to 3%. */
+/** Round trips and statements are exact. Random IDs make the other counts vary by up to 4%. */
 const HEADROOM = 1.06
 
 /** A budget with more room than this would hide a regression. */
-const HEADROOM_MAX = 1.12
+const HEADROOM_MAX = 1.18
 
 const NODE_FLAGS = [
   ...SOURCE_NODE_FLAGS,

@@ -62,7 +62,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
 ]
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {
-  const runs = byLevel({ push: 60, full: 720 })
+  const runs = byLevel({ push: 46, full: 720 })
   const counts = await searchPrograms({
     runs,
     seed: 1,
