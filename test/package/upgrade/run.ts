@@ -52,14 +52,13 @@ async function upgrade(shop: Deployment): Promise<void> {
     await shop.leaveInFlight(order, 'previous')
     await shop.stop('previous', signal)
   }
-  // This instance is not stopped first. It finishes what it has started, and claims nothing more.
+  // This instance is not stopped first. It keeps what it has started until its drain, and claims nothing more.
   await shop.start('previous')
   await shop.leaveInFlight('migration', 'previous')
   await shop.prepare('current')
   await shop.start('current')
-  await shop.finish('migration', 'current')
   await shop.stop('previous', 'SIGTERM')
-  for (const order of ['drain', 'crash']) await shop.finish(order, 'current')
+  for (const order of ['migration', 'drain', 'crash']) await shop.finish(order, 'current')
   await shop.waitForSchedules('crash', 'current')
   await assert.rejects(shop.prepare('previous'), /HF_MIGRATION_INCOMPATIBLE/)
   await shop.stop('current', 'SIGTERM')
