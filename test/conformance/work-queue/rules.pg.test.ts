@@ -17,6 +17,8 @@ type Open = (work?: Partial<Work>, workers?: number) => Promise<WorkRig>
 const BROKEN = new TypeError('broken')
 const UNREACHABLE = new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the test has cut it off' })
 const ONE_SLOT = { concurrency: { perInstance: 1 } }
+/** A busy worker waits this long after a claim, so that the next one fills several slots. */
+const GATHER_MS = 20
 const MANY = byLevel({ push: 1_050, full: 2_500 })
 
 const run = (): Ending => 'done'
@@ -56,6 +58,7 @@ function states(open: Open, { hasJobFeatures }: Driver): void {
     await using rig = await open()
     await rig.enqueue(range(21).join(' '))
     await rig.enqueue('other', undefined, 'other')
+    await rig.time.advance(GATHER_MS)
     rig.assertStarted(`${range(20).join(' ')} other`)
   })
 
@@ -92,8 +95,10 @@ function turns(open: Open, { table }: Driver): void {
         range(20).map((n) => ({ label: `${name}${n}` })),
         tenant(name),
       )
+    await rig.time.advance(GATHER_MS)
     assert.equal(rig.takeStarted().length, 15 + 3 + 1)
     await rig.enqueue('small', tenant('small'))
+    await rig.time.advance(GATHER_MS)
     rig.assertStarted('small')
   })
 

@@ -510,6 +510,7 @@ declare
   goal int := cardinality(claim.chosen) + share;
   visited text[] := '{}';
   lanes hf.KIND_turn[];
+  others int;
   is_exhausted boolean;
 begin
   -- Keys can be held back or have no items, so the first ones may not fill the share.
@@ -517,8 +518,9 @@ begin
     select * into visited, claim.turns_left, lanes, is_exhausted
     from hf.KIND_pop_turns(request, list_name, turn.from_at, left_over, visited, claim.turns_left);
     for position in 1 .. cardinality(lanes) loop
-      share := hf.share_of(left_over, cardinality(lanes) - position);
-      claim := hf.KIND_take_items(claim, request, lanes[position], share);
+      -- While the list may have further keys, none gets a second slot.
+      others := case when is_exhausted then cardinality(lanes) - position else left_over end;
+      claim := hf.KIND_take_items(claim, request, lanes[position], hf.share_of(left_over, others));
       left_over := goal - cardinality(claim.chosen);
       turn.id := coalesce(turn.id, (lanes[position]).id);
     end loop;
@@ -591,6 +593,7 @@ declare
   taken int := 0;
   visited text[] := '{}';
   served int := 0;
+  others int;
   merged hf.KIND_turn[];
   is_exhausted boolean;
   own hf.KIND_turn[] := '{}';
@@ -620,8 +623,10 @@ begin
         claim.overridden := claim.overridden || account;
       end if;
       served := served + 1;
+      -- While the line may have further accounts, none gets a second slot.
+      others := case when is_exhausted then cardinality(visited) - served else share - taken end;
       claim := hf.KIND_take_ranks(claim, request, own,
-        share => least(room, hf.share_of(share - taken, cardinality(visited) - served)),
+        share => least(room, hf.share_of(share - taken, others)),
         is_paused => running = 0 and (request.room ->> account = '0' or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
