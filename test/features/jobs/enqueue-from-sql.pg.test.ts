@@ -76,6 +76,17 @@ for (const engine of engines)
       assert.deepEqual(await read('key, failures', id), [{ key: 'late', failures: 0 }])
     })
 
+    await t.test('a tenant that is null means none', async () => {
+      const id = await enqueue(
+        `'index', '"b"', 1, '1 hour', principal => '{"id": "ada", "tenant": null}'`,
+      )
+      const { rows } = await rig.db.query(
+        `select tenant, account, context->'principal' as principal from hf.job where id = $1`,
+        [id],
+      )
+      assert.deepEqual(rows, [{ tenant: '', account: 'ada', principal: { id: 'ada' } }])
+    })
+
     await t.test('it rejects invalid arguments', async () => {
       for (const list of [
         `'workflow:trip', '1', 1`,

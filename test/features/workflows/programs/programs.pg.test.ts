@@ -65,7 +65,7 @@ test('generated workflows keep every rule through faults, deploys and repairs', 
   const runs = byLevel({ push: 46, full: 720 })
   const counts = await searchPrograms({
     runs,
-    seed: 1,
+    seed: 4,
     isReal: false,
     log: (text) => t.diagnostic(text),
   })

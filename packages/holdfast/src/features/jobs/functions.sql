@@ -227,6 +227,10 @@ declare
   hashed text;
   holders jsonb;
 begin
+  -- A trigger may take the tenant from a nullable column.
+  if principal -> 'tenant' = 'null' then
+    principal := principal - 'tenant';
+  end if;
   select * into declared
   from hf.job_declaration as declaration
   where declaration.name = enqueue.name;
