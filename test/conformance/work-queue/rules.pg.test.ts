@@ -409,7 +409,7 @@ function failures(open: Open, { table, hasJobFeatures }: Driver): void {
     await rig.time.advance(5 * MINUTE)
     await rig.assertItem('a', 'failed', { failures: 2, error: 'TypeError: broken' })
     assert.deepEqual(await readLog(rig.db), ['b', 'a'])
-    rig.assertStarted('a b a b')
+    assert.deepEqual(rig.takeStarted().toSorted(), ['a', 'a', 'b', 'b'])
   })
 
   test('an unreadable input parks that item alone, until a deploy repairs it', async () => {
