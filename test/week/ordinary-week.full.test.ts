@@ -20,7 +20,7 @@ test('in an ordinary week, nothing runs twice, no tenant starves, and only the b
     // As in a generated deployment. The default fits a platform that allows 10 seconds, which the slow calls exceed.
     environment: { HOLDFAST_SHUTDOWN_GRACE_MS: '25000' },
     // This also raises the simulator's limit of steps, which thousands of items exceed.
-    maxTimerWaits: byLevel({ push: 3_000, full: 12_000 }),
+    maxTimerWaits: byLevel({ push: 3_000, full: 20_000 }),
     allow: {
       errors: ['office#deliver', 'office:dispatch/send', 'office<office.due'].map((operation) => ({
         operation,

@@ -121,7 +121,7 @@ async function claim(db: Client, ...requests: readonly object[]) {
 }
 
 for (const key of [`''`, `'k'`, 'n'])
-  test(`a claim takes other jobs while an earlier one has not committed, with the key ${key}`, async (context) => {
+  test(`with the key ${key}, a claim takes other jobs while an earlier one has not committed`, async (context) => {
     const [one, other] = await connect(context)
     await fill(one, 12, { key })
     await one.query('begin')
