@@ -25,6 +25,8 @@ async function fill(
   await using rig = await startCountedWorker(types, { jobConcurrency })
   for (const each of types) await rig.jobs.enqueueMany(each, entries(600 / types.length))
   await rig.time.advance(1_000, 2)
+  // A busy worker waits briefly before it fills its last slots.
+  await rig.time.advance(100)
   return types.map((_, n) => started.filter((each) => each === n).length)
 }
 

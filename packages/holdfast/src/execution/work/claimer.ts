@@ -29,7 +29,7 @@ const CLAIMS_MAX = 3
 const CLAIM_SLOTS_MAX = 250
 
 /** Each line costs a claim several statements, so a backlog gets this part of the worker's slots at once. */
-const PORTION = 1 / 16
+const PORTION = 1 / 8
 
 /**
  * While a backlog keeps most slots busy, claims are `ms` apart, so that each fills several. So are claims on a guess.
