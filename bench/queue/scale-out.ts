@@ -26,11 +26,7 @@ export const jobWorkers: Benchmark = compare(
   `1 or 12 workers drain no-op jobs of one type, with ${DELAY_MS} ms per round trip`,
   ['plain', 'key per job', 'tenant per job'].flatMap((kind) => {
     const setup = { kind, workers: 12, jobsPerWorker: 200, delayMs: DELAY_MS }
-    return [
-      subject(`${kind}, 1`, { ...setup, workers: 1 }),
-      subject(`${kind}, 12`, setup),
-      subject(`${kind}, 12, ${PREVIOUS}`, setup),
-    ]
+    return [subject(`${kind}, 1`, { ...setup, workers: 1 }), subject(`${kind}, 12`, setup)]
   }),
 )
 

@@ -44,12 +44,14 @@ export function eachImport(
   findProblem: (source: Source, specifier: string) => string | undefined,
 ): Check {
   return (sources) =>
-    sources.flatMap((source) =>
-      importsOf(source.text).flatMap((specifier) => {
-        const problem = findProblem(source, specifier)
-        return problem === undefined ? [] : [`${source.path}: imports ${specifier}: ${problem}`]
-      }),
-    )
+    sources
+      .filter(({ path }) => !path.endsWith('.sql'))
+      .flatMap((source) =>
+        importsOf(source.text).flatMap((specifier) => {
+          const problem = findProblem(source, specifier)
+          return problem === undefined ? [] : [`${source.path}: imports ${specifier}: ${problem}`]
+        }),
+      )
 }
 
 /** A check that reports each match of `pattern` in the part of a file that `view` keeps. */
