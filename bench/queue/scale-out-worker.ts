@@ -48,8 +48,8 @@ serve({
     await started.waitFor(workers * JOBS.first)
     const [before, startMs] = [started.count, performance.now()]
     await started.waitFor(workers * (JOBS.first + jobsPerWorker))
-    const rate = (1_000 * (started.count - before)) / (performance.now() - startMs)
+    const [count, seconds] = [started.count - before, (performance.now() - startMs) / 1_000]
     await started.waitFor(backlog)
-    return { rate }
+    return { rate: count / seconds, count, seconds }
   },
 })

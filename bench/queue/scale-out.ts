@@ -3,9 +3,10 @@
  *
  * The delay makes round trips the limit instead of CPU time. The plain jobs show the ratio that the machine permits.
  */
-import type { Benchmark, Subject } from '../method/benchmark.ts'
+import type { Benchmark, Sample, Subject } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
 import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
+import { warmUp } from '../method/warm-up.ts'
 import { addDelay, startQueueServer } from './deployment.ts'
 
 const WORKER = new URL('./scale-out-worker.ts', import.meta.url)
@@ -61,8 +62,9 @@ function subject(
       const url = await addDelay(resources, directUrl, delayMs)
       const args = [kind, String(workers), url, directUrl]
       const child = await startChild(resources, WORKER, args, releaseFlags(name))
-      await child.run('drain', jobsPerWorker)
-      return () => child.run('drain', jobsPerWorker)
+      const drain = (): Promise<Sample> => child.run('drain', jobsPerWorker)
+      await warmUp(drain)
+      return drain
     },
   }
 }
