@@ -36,11 +36,28 @@ export const comparisons: readonly Comparison[] = [
     rows: ALL_QUEUES,
   },
   {
+    title: 'The same with default settings',
+    benchmark: 'drain-default',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [against('Graphile Worker', 'graphile-worker'), against('BullMQ', 'bullmq')],
+  },
+  {
     title: 'A backlog of jobs that write a row exactly once',
     benchmark: 'drain-write',
     rate: 'rate',
     cpu: 'totalUs',
     rows: ALL_QUEUES,
+  },
+  {
+    title: 'The same if the peers use an ordinary transaction',
+    benchmark: 'drain-write',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [
+      against('Graphile Worker', 'graphile-worker, transaction'),
+      against('pg-boss', 'pg-boss, transaction'),
+    ],
   },
   {
     title: 'The median time until a job starts',
