@@ -33,8 +33,8 @@ const WAIT_MS_MAX = 180_000
 /** Records each run whose lease expired, so that another worker had to take it over. */
 const RECORD_TAKEOVERS = `
   create table takeover (id text, owner text);
-  create function record_takeover() returns trigger language plpgsql as $$
-    begin insert into public.takeover values (old.run_id, old.owner); return null; end $$;
+  create function record_takeover() returns trigger language plpgsql set search_path from current as $$
+    begin insert into takeover values (old.run_id, old.owner); return null; end $$;
   create trigger takeover after update on hf.job for each row
     when (old.run_id is not null and old.owner is not null and old.wake_at <= clock_timestamp()
           and new.owner is distinct from old.owner)

@@ -62,10 +62,11 @@ test('each claim uses a plan that the server has kept', async () => {
   const { url, direct } = await openPooler(stack, 'default_pool_size = 1')
   const { runOne } = await openWorker(stack, url, direct)
 
-  for (let count = 0; count < 10; count += 1) await runOne()
+  // PostgreSQL plans the first five executions of a prepared statement separately.
+  for (let count = 0; count < 15; count += 1) await runOne()
 
   const text = `
-    select generic_plans >= 10 as "isReused"
+    select generic_plans >= 10 and custom_plans <= 5 as "isReused"
     from pg_prepared_statements
     where statement like '%hf.job_claim(%'`
   assert.deepEqual(await queryOnce(url, text), [{ isReused: true }])
