@@ -9,19 +9,16 @@ import { mutualTlsNetwork } from '../../packages/holdfast/src/node.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import {
-  client,
-  contract,
-  edge,
-  query,
-  service,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
-import type { Network } from '../../packages/holdfast/src/base/world/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import { client } from '../../packages/holdfast/src/model/client.ts'
+import { contract, query } from '../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
+import type { Network } from '../../packages/holdfast/src/base/world/world.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
-import { OperatorOverrides } from '../../packages/holdfast/src/policy/index.ts'
+import { OperatorOverrides } from '../../packages/holdfast/src/policy/overrides.ts'
 
 /** The contract of the echo service. */
 export const echo = contract('echo', {

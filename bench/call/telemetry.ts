@@ -3,13 +3,13 @@
  * every call, and one log line per request. The peer in `bench/peers/telemetry.js` does the same.
  */
 import { Instruments } from '../../packages/holdfast/src/adapters/telemetry/instruments.ts'
-import { createRecorder, MemorySink } from '../../packages/holdfast/src/host/metrics/index.ts'
-import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
-import type {
-  LogSink,
-  TelemetryListener,
-  Tracer,
-} from '../../packages/holdfast/src/telemetry/index.ts'
+import { createRecorder } from '../../packages/holdfast/src/host/metrics/recorder.ts'
+import { MemorySink } from '../../packages/holdfast/src/host/metrics/memory-sink.ts'
+import type { Service } from '../../packages/holdfast/src/model/service.ts'
+import type { System } from '../../packages/holdfast/src/model/system.ts'
+import type { LogSink } from '../../packages/holdfast/src/telemetry/logger.ts'
+import type { TelemetryListener } from '../../packages/holdfast/src/telemetry/events.ts'
+import type { Tracer } from '../../packages/holdfast/src/telemetry/tracer.ts'
 import { registerSdk } from '../method/opentelemetry-sdk.ts'
 
 /** What a server or a client needs to report its work. */

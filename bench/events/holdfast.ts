@@ -6,18 +6,13 @@
  */
 import type { BrokerFactory } from 'holdfast/node'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  type Emit,
-  event,
-  type HandlerExecutor,
-  type Service,
-  service,
-  system,
-  subscribe,
-  subscribeBatch,
-} from '../../packages/holdfast/src/model/index.ts'
+import { command, contract, event } from '../../packages/holdfast/src/model/contract.ts'
+import type { Emit } from '../../packages/holdfast/src/model/handler.ts'
+import type { HandlerExecutor } from '../../packages/holdfast/src/model/executor.ts'
+import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
+import { subscribeBatch } from '../../packages/holdfast/src/model/batch-subscription.ts'
 import { benchClient, createServiceStarter, noMigrations, post } from '../method/services.ts'
 import { ORDERS_TABLE, PRODUCERS, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
 

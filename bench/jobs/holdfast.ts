@@ -1,6 +1,9 @@
 /** The `jobs` benchmark in Holdfast. */
 import { z } from 'zod'
-import { command, contract, job, service, system } from '../../packages/holdfast/src/model/index.ts'
+import { command, contract } from '../../packages/holdfast/src/model/contract.ts'
+import { job } from '../../packages/holdfast/src/model/jobs/job.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
 import {
   type Databases,
   ORDERS_TABLE,

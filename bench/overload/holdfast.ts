@@ -2,33 +2,24 @@
  * The `overload` service in Holdfast: a query over an edge that declares only a deadline and retries. The handler
  * either waits 10 ms for a fake database or computes for 10 ms.
  */
-import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { createClient as createHoldfastClient } from '../../packages/holdfast/src/rpc/index.ts'
-import {
-  client,
-  contract,
-  edge,
-  query,
-  type Rows,
-  type Schema,
-  service,
-  sql,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
-import {
-  type Connection,
-  type ConnectionPool,
-  openDatabase,
-} from '../../packages/holdfast/src/db/index.ts'
-import type { TelemetryListener } from '../../packages/holdfast/src/telemetry/index.ts'
-import {
-  nodeTimers,
-  sleep,
-  type Timers,
-  type WireHandler,
-  type World,
-} from '../../packages/holdfast/src/base/world/index.ts'
+import { createClient as createHoldfastClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import { client } from '../../packages/holdfast/src/model/client.ts'
+import { contract, query } from '../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
+import { type Rows, sql } from '../../packages/holdfast/src/model/executor.ts'
+import type { Schema } from '../../packages/holdfast/src/model/schema.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
+import type { Connection, ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import type { TelemetryListener } from '../../packages/holdfast/src/telemetry/events.ts'
+import { nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { sleep } from '../../packages/holdfast/src/base/world/wait.ts'
+import type { Timers, World } from '../../packages/holdfast/src/base/world/world.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/network.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
 
 /** Accepts any value, because the peers do not validate either. */

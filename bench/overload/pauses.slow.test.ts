@@ -6,8 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { Network, WireResponse, World } from '../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Network, World } from '../../packages/holdfast/src/base/world/world.ts'
+import type { WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
 import { EventLoop, type Pauses, VirtualTime } from '../../test/support/event-loop.ts'
 import { seededRandom } from '../../test/support/queue-simulator.ts'
 import { createClient, createHandler } from './holdfast.ts'

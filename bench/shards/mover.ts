@@ -1,15 +1,11 @@
 /** Moves one bucket back and forth in a process of its own, as the CLI does. Arguments: the URLs of both shards. */
-import {
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../packages/holdfast/src/adapters/index.ts'
-import { openDurableDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { createMover } from '../../packages/holdfast/src/features/sharding/moves/index.ts'
-import {
-  bucketOf,
-  readDirectory,
-} from '../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { openDurableDatabase } from '../../packages/holdfast/src/db/quorum/quorum-database.ts'
+import { createMover } from '../../packages/holdfast/src/features/sharding/moves/mover.ts'
+import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/bucket.ts'
+import { readDirectory } from '../../packages/holdfast/src/features/sharding/routing/ownership.ts'
 import { serve } from '../method/child.ts'
 import { MIB } from '../method/usage.ts'
 import { database, MOVED_CUSTOMER, shardedService } from './service.ts'

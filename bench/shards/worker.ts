@@ -1,13 +1,11 @@
 /** Runs the service of `shards` and its callers. Arguments: the kind of idempotency key, and the URL of each database. */
 import { randomInt, randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  assembleHost,
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../packages/holdfast/src/adapters/index.ts'
-import { system } from '../../packages/holdfast/src/model/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
 import { serve } from '../method/child.ts'
 import { benchClient, post } from '../method/services.ts'
 import { quantile } from '../method/statistics.ts'

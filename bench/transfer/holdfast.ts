@@ -7,8 +7,8 @@ import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/p
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { z } from 'zod'
-import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
-import type { HandlerExecutor } from '../../packages/holdfast/src/model/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
+import type { HandlerExecutor } from '../../packages/holdfast/src/model/executor.ts'
 import { noMigrations } from '../method/services.ts'
 import { MIGRATIONS, type Production, TENANT_ROLE, TOKEN_CHECKS, toKeySet } from './production.ts'
 import {

@@ -1,20 +1,15 @@
 /** The workflows in Holdfast. A command starts each one, without a network, because the peers have no network hop either. */
 import { z } from 'zod'
-import {
-  assembleHost,
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../packages/holdfast/src/adapters/index.ts'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  workflow,
-  service,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { command, contract } from '../../packages/holdfast/src/model/contract.ts'
+import { compensation } from '../../packages/holdfast/src/model/compensation.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
+import { workflow } from '../../packages/holdfast/src/model/workflows/workflow.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
 import { loadPeer } from '../method/peers.ts'
 import { benchClient, noMigrations, post } from '../method/services.ts'
 import { CONCURRENCY, type Engine, type EngineOptions } from './engine.ts'

@@ -5,11 +5,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { type ConsoleUser, createConsole } from 'holdfast/console'
-import {
-  type AnyHandler,
-  ROUTES,
-  type WorkRoutes,
-} from '../../packages/holdfast/src/console/index.ts'
+import type { AnyHandler } from '../../packages/holdfast/src/console/route.ts'
+import { ROUTES, type WorkRoutes } from '../../packages/holdfast/src/console/route-table.ts'
 import { consoleRequest } from '../support/console-request.ts'
 import { byLevel } from '../support/level.ts'
 import { runSql } from '../support/managed-postgres.ts'

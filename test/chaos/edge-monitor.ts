@@ -16,9 +16,10 @@ import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { serverStages } from '../../packages/holdfast/src/rpc/server/server-pipeline.ts'
 import { clientStages } from '../../packages/holdfast/src/rpc/client/client-pipeline.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { System } from '../../packages/holdfast/src/model/index.ts'
-import { type IncomingRequest, nodeClock } from '../../packages/holdfast/src/base/world/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { System } from '../../packages/holdfast/src/model/system.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/base/world/network.ts'
+import { nodeClock } from '../../packages/holdfast/src/base/world/node.ts'
 import type { ServerContext, Interceptor } from '../../packages/holdfast/src/rpc/server/types.ts'
 import type {
   EdgeRuntime,

@@ -17,7 +17,8 @@ import { subscribe } from 'node:diagnostics_channel'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Bulkhead, RetryAfterHold } from '../../packages/holdfast/src/policy/index.ts'
+import { Bulkhead } from '../../packages/holdfast/src/policy/bulkhead.ts'
+import { RetryAfterHold } from '../../packages/holdfast/src/policy/retry-after.ts'
 import { DrainState } from '../../packages/holdfast/src/rpc/server/drain.ts'
 
 /** A socket may take about five seconds to finish closing. Polls are counted, so that a suspended process has longer. */

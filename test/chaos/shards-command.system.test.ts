@@ -8,10 +8,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import type {
-  CheckedPlan,
-  ShardStatus,
-} from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
+import type { CheckedPlan } from '../../packages/holdfast/src/features/sharding/rebalancing/operations.ts'
+import type { ShardStatus } from '../../packages/holdfast/src/features/sharding/rebalancing/status.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'

@@ -7,8 +7,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
-import type { ReceivedMessage } from '../../packages/holdfast/src/events/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import type { ReceivedMessage } from '../../packages/holdfast/src/events/broker/queues.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import {
   type RedisReply,
   RedisConnection,

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { redrive } from '../../packages/holdfast/src/events/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import {
   byKey,

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
 import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
 import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
 import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'

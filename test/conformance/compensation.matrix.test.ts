@@ -16,9 +16,9 @@ import {
   system,
   withPrepare,
 } from 'holdfast'
-import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import type { TransactionIsolation } from '../../packages/holdfast/src/model/index.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import type { TransactionIsolation } from '../../packages/holdfast/src/model/executor.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
 import { z } from 'zod'
 import { purgeInboxRange } from '../../packages/holdfast/src/events/envelope/retention.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'

@@ -7,7 +7,10 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import type { OutgoingRequest, WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
+import type {
+  OutgoingRequest,
+  WireResponse,
+} from '../../packages/holdfast/src/base/world/network.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { settle } from '../support/manual-world.ts'
 import { HOST } from '../support/raw-socket.ts'

@@ -7,10 +7,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Code, isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import type { Code } from '../../packages/holdfast/src/base/errors/code.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 

@@ -5,9 +5,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -8,9 +8,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock, test } from 'node:test'
-import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { edge } from '../../packages/holdfast/src/model/index.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
 import { payments } from '../support/payments.ts'
 
 test('fifty concurrent calls to an unresolved host name cause one lookup', async () => {

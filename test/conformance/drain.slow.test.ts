@@ -9,15 +9,12 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  service,
-  sql,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
+import { withPrepare } from '../../packages/holdfast/src/model/handler.ts'
+import { command, contract } from '../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
 import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
 import { eventually } from '../support/eventually.ts'
 import { linkTemplate } from '../support/pglite-template.ts'

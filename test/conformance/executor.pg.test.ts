@@ -6,24 +6,25 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
-import { cancelKey, runOnce, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { BacklogOptions } from '../../packages/holdfast/src/model/contract.ts'
 import {
-  contract,
-  event,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../packages/holdfast/src/model/index.ts'
-import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+  cancelKey,
+  outboxOf,
+  runOnce,
+} from '../../packages/holdfast/src/execution/external-transaction.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { type BacklogOptions, contract, event } from '../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
 import { openSqlLibraries } from '../support/sql-libraries.ts'
-import { toExecutor } from '../../packages/holdfast/src/db/index.ts'
+import { toExecutor } from '../../packages/holdfast/src/db/sql-clients/executor.ts'
 
 const url = await freshPostgresUrl()
 const holdfast = openDatabase(connectPostgres({ url }), {

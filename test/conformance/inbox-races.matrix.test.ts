@@ -4,20 +4,23 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { Transaction } from '../../packages/holdfast/src/db/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Transaction } from '../../packages/holdfast/src/db/database.ts'
 import {
   beginCompensationStatement,
+  lockCompensated,
+} from '../../packages/holdfast/src/execution/compensation.ts'
+import {
   type CommandResponse,
   executeCommand,
   executeTransaction,
   type HandlerResult,
-  lockCompensated,
-  whenKeyIsFree,
-} from '../../packages/holdfast/src/execution/index.ts'
+} from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import { whenKeyIsFree } from '../../packages/holdfast/src/execution/key-wait.ts'
 import { insertRecordStatement } from '../../packages/holdfast/src/execution/inbox.ts'
-import type { TransactionIsolation } from '../../packages/holdfast/src/model/index.ts'
-import { nodeClock, nodeTimers, type World } from '../../packages/holdfast/src/base/world/index.ts'
+import type { TransactionIsolation } from '../../packages/holdfast/src/model/executor.ts'
+import { nodeClock, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import type { World } from '../../packages/holdfast/src/base/world/world.ts'
 import { postgres } from '../support/databases.ts'
 import {
   createTestContext,

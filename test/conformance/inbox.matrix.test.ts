@@ -4,11 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { executeCommand, inboxId, inboxKind } from '../../packages/holdfast/src/execution/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import { inboxId, inboxKind } from '../../packages/holdfast/src/execution/inbox-id.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
 import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
-import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { engines } from '../support/databases.ts'
 import {
   eventDatabase,

@@ -7,10 +7,10 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import {
-  type LeaseStore,
   createLeaseStore,
   expireAllLeases,
-} from '../../packages/holdfast/src/db/leases/index.ts'
+  type LeaseStore,
+} from '../../packages/holdfast/src/db/leases/lease.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld } from '../support/event-world.ts'
 import { eventually } from '../support/eventually.ts'

@@ -4,20 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/index.ts'
-import { createLeaseStore } from '../../packages/holdfast/src/db/leases/index.ts'
-import {
-  type Database,
-  migrate,
-  openDurableDatabase,
-  takeQuota,
-} from '../../packages/holdfast/src/db/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { createLeaseStore } from '../../packages/holdfast/src/db/leases/lease.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDurableDatabase } from '../../packages/holdfast/src/db/quorum/quorum-database.ts'
+import { takeQuota } from '../../packages/holdfast/src/db/rate-limit-store.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { runOnce } from '../../packages/holdfast/src/execution/external-transaction.ts'
 import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
 import { poll } from '../../packages/holdfast/src/execution/work/poll.ts'
 import { JOB_TABLE } from '../../packages/holdfast/src/features/jobs/worker.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { eventually } from '../support/eventually.ts'
 import { startPgBouncer } from '../support/pgbouncer.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'

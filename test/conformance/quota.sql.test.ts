@@ -4,13 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  purgeQuotas,
-  migrate,
-  openDatabase,
-  takeQuota,
-} from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { purgeQuotas, takeQuota } from '../../packages/holdfast/src/db/rate-limit-store.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { engines, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -9,13 +9,13 @@ import assert from 'node:assert/strict'
 import { createServer as createHttpServer } from 'node:http'
 import type { Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Network } from '../../packages/holdfast/src/base/world/world.ts'
 import type {
-  Network,
   OutgoingRequest,
   WireHandler,
   WireResponse,
-} from '../../packages/holdfast/src/base/world/index.ts'
+} from '../../packages/holdfast/src/base/world/network.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { fetchHandler, nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
 import { ManualNetwork } from '../support/manual-world.ts'

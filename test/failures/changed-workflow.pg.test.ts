@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { devHooks } from '../../packages/holdfast/src/base/world/index.ts'
-import { workflow } from '../../packages/holdfast/src/model/index.ts'
+import { devHooks } from '../../packages/holdfast/src/base/world/dev-hooks.ts'
+import { workflow } from '../../packages/holdfast/src/model/workflows/workflow.ts'
 import {
   database,
   decisions,

@@ -6,22 +6,20 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
+import { readMigrations } from '../../packages/holdfast/src/host/migrations.ts'
 import {
-  readMigrations,
   databasesOf,
   serviceContextOf,
   type ServiceHost,
-} from '../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
+} from '../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
 import { FEATURES } from '../../packages/holdfast/src/features/index.ts'
-import { readGauges } from '../../packages/holdfast/src/host/metrics/index.ts'
-import {
-  applyPlan,
-  type PlanRequest,
-} from '../../packages/holdfast/src/features/sharding/rebalancing/index.ts'
-import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { readGauges } from '../../packages/holdfast/src/host/metrics/gauges.ts'
+import { applyPlan } from '../../packages/holdfast/src/features/sharding/rebalancing/apply-plan.ts'
+import type { PlanRequest } from '../../packages/holdfast/src/features/sharding/rebalancing/operations.ts'
+import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/bucket.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { database, tenants, usageService } from '../features/sharding/rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'

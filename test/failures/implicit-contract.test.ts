@@ -7,8 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, voidSchema } from '../../packages/holdfast/src/model/index.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { command, contract, event } from '../../packages/holdfast/src/model/contract.ts'
+import { voidSchema } from '../../packages/holdfast/src/model/schema.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
 import { z } from 'zod'
 import { createEmitter } from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
 import { pglite } from '../support/databases.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { writeOwnership } from '../../packages/holdfast/src/features/sharding/routing/index.ts'
+import { writeOwnership } from '../../packages/holdfast/src/features/sharding/routing/ownership.ts'
 import { MoveRig, startLoad } from '../features/sharding/moves/rig.ts'
 import { engines } from '../support/databases.ts'
 

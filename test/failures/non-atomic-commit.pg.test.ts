@@ -13,7 +13,7 @@ import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.t
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
 import { Client, Pool } from 'pg'
 import { z } from 'zod'
-import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 import { foreignTableSql, migrationFolder, post, serveOrders } from '../support/foreign-tables.ts'

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge } from 'holdfast'
 import vectors from '../../docs/reference/wire-vectors.json' with { type: 'json' }
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
 import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
 import { EdgeSender } from '../../packages/holdfast/src/events/delivery/edge-sender.ts'
 import {
@@ -19,8 +19,8 @@ import {
 import {
   decodePrincipal,
   encodePrincipal,
-} from '../../packages/holdfast/src/execution/auth/index.ts'
-import { ServiceIdentities } from '../../packages/holdfast/src/policy/index.ts'
+} from '../../packages/holdfast/src/execution/auth/principal.ts'
+import { ServiceIdentities } from '../../packages/holdfast/src/policy/service-identity.ts'
 import { readDeadlineMs } from '../../packages/holdfast/src/rpc/protocol/headers.ts'
 import { readKey, writeKey } from '../../packages/holdfast/src/rpc/protocol/idempotency-key.ts'
 import { createTestContext, eventSystem, manualWorld } from '../support/event-world.ts'

@@ -7,7 +7,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
-import { catalog } from '../../packages/holdfast/src/base/errors/index.ts'
+import { catalog } from '../../packages/holdfast/src/base/errors/catalog.ts'
 import manifest from '../../package.json' with { type: 'json' }
 import { anchorsOf, blocksOf, linksOf, rowsOf, sectionsOf } from './docs/page.ts'
 import { type Source, read } from '../architecture/source.ts'

@@ -16,9 +16,10 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { mock } from 'node:test'
-import { connectPglite } from '../../packages/holdfast/src/adapters/index.ts'
-import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/index.ts'
+import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 
 /** The results of the crash-consistency test. */
 export interface KillsReport {

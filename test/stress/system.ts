@@ -5,33 +5,23 @@
  * Each service has its own database on one real PostgreSQL server. They communicate through an
  * in-process network that drops some responses, which causes redeliveries.
  */
-import {
-  command,
-  contract,
-  event,
-  voidSchema,
-  service,
-  sql,
-  system,
-  subscribe,
-  type Schema,
-  type Service,
-  type System,
-} from '../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import {
-  type Network,
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-  type World,
-} from '../../packages/holdfast/src/base/world/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { createRelay, httpPush } from '../../packages/holdfast/src/events/index.ts'
+import { command, contract, event } from '../../packages/holdfast/src/model/contract.ts'
+import { type Schema, voidSchema } from '../../packages/holdfast/src/model/schema.ts'
+import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import type { Network, World } from '../../packages/holdfast/src/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { createRelay, type Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
+import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import {
   connectPostgres,
   ensureDatabase,

@@ -2,10 +2,11 @@
  * Helpers that start and stop relays on a real database and record what they deliver.
  */
 import assert from 'node:assert/strict'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import { HTTP_PUSH } from '../../packages/holdfast/src/model/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { HTTP_PUSH } from '../../packages/holdfast/src/model/broker-guarantees.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
-import { type Database, queryByIndex } from '../../packages/holdfast/src/db/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { queryByIndex } from '../../packages/holdfast/src/db/planner-settings.ts'
 import type { Broker } from '../../packages/holdfast/src/events/broker/broker.ts'
 import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
 import { isOutage, toResultKind } from '../../packages/holdfast/src/events/delivery/failures.ts'
@@ -15,12 +16,12 @@ import {
 } from '../../packages/holdfast/src/events/envelope/results.ts'
 import {
   type ClaimedEvent,
-  deleteAndFetch,
   moveToQueue,
-  type StoredEvent,
   WAITING_TABLE,
-} from '../../packages/holdfast/src/execution/outbox/index.ts'
-import type { Release } from '../../packages/holdfast/src/execution/work/index.ts'
+} from '../../packages/holdfast/src/execution/outbox/waiting.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/execution/outbox/reader.ts'
+import type { StoredEvent } from '../../packages/holdfast/src/execution/outbox/stored-event.ts'
+import type { Release } from '../../packages/holdfast/src/execution/work/transitions.ts'
 import { type Relay, createRelay } from '../../packages/holdfast/src/events/relay/relay.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
 import {

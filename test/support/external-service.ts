@@ -2,9 +2,9 @@
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
 import { command, contract, edge, query } from 'holdfast'
-import { type ClientOptions, createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import { type ClientOptions, createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
 import { z } from 'zod'
-import type { WireHandler } from '../../packages/holdfast/src/base/world/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/base/world/network.ts'
 import { ManualWorld, type SentRequest } from './manual-world.ts'
 import { withHeaders } from '../../packages/holdfast/src/adapters/http/with-headers.ts'
 

@@ -3,25 +3,21 @@
  * nothing depends on the machine's speed. Without the `database` option, their operations must be
  * queries that run no SQL.
  */
-import type { PublicOptions } from '../../packages/holdfast/src/execution/context/index.ts'
-import type { Server } from '../../packages/holdfast/src/rpc/index.ts'
+import type { PublicOptions } from '../../packages/holdfast/src/execution/context/service-context.ts'
+import type { Server } from '../../packages/holdfast/src/rpc/server/server.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
   type DatabaseDeclaration,
-  type ExternalService,
-  type Service,
   sql,
   type SqlExecutor,
-  system,
-} from '../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import {
-  type Database,
-  migrate,
-  openDatabase,
-  type Transaction,
-} from '../../packages/holdfast/src/db/index.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/base/world/index.ts'
+} from '../../packages/holdfast/src/model/executor.ts'
+import { type ExternalService, system } from '../../packages/holdfast/src/model/system.ts'
+import type { Service } from '../../packages/holdfast/src/model/service.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
+import type { Database, Transaction } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 

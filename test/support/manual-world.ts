@@ -8,19 +8,21 @@
  *   M3. Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
 import type {
   Address,
-  Clock,
   Listener,
-  Network,
   OutgoingRequest,
-  Random,
-  Timers,
   WireHandler,
   WireResponse,
+} from '../../packages/holdfast/src/base/world/network.ts'
+import type {
+  Clock,
+  Network,
+  Random,
+  Timers,
   World,
-} from '../../packages/holdfast/src/base/world/index.ts'
+} from '../../packages/holdfast/src/base/world/world.ts'
 
 interface Timer {
   readonly atMs: number

@@ -2,22 +2,15 @@
  * Builds systems for the map tests from a short description of each service's calls and
  * subscriptions.
  */
-import {
-  withPrepare,
-  contract,
-  type Criticality,
-  edge,
-  type Edge,
-  event,
-  voidSchema,
-  query,
-  type Service,
-  service,
-  sql,
-  system,
-  type System,
-  subscribe,
-} from '../../packages/holdfast/src/model/index.ts'
+import { withPrepare } from '../../packages/holdfast/src/model/handler.ts'
+import { contract, event, query } from '../../packages/holdfast/src/model/contract.ts'
+import type { Criticality } from '../../packages/holdfast/src/model/criticality.ts'
+import { edge, type Edge } from '../../packages/holdfast/src/model/edge.ts'
+import { voidSchema } from '../../packages/holdfast/src/model/schema.ts'
+import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
 import { openToAnyone } from './authorize.ts'
 
 /** How a service calls another one. */

@@ -3,8 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { FEATURES, type OperationResults } from '../../packages/holdfast/src/features/index.ts'
-import { registerOperations, runOperation } from '../../packages/holdfast/src/host/admin/index.ts'
-import { databasesOf, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import {
+  registerOperations,
+  runOperation,
+} from '../../packages/holdfast/src/host/admin/registry.ts'
+import { databasesOf, type ServiceHost } from '../../packages/holdfast/src/host/host.ts'
 
 /** Runs one operation with a token that may write, or with a read-only one. */
 export async function runOnHost<Name extends keyof OperationResults>(

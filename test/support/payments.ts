@@ -3,19 +3,12 @@
  * edge treats differently.
  */
 import { z } from 'zod'
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  query,
-  service,
-  sql,
-  system,
-  type Service,
-  type SqlExecutor,
-  type System,
-} from '../../packages/holdfast/src/model/index.ts'
+import { withPrepare } from '../../packages/holdfast/src/model/handler.ts'
+import { command, contract, query } from '../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../packages/holdfast/src/model/edge.ts'
+import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
+import { sql, type SqlExecutor } from '../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/model/system.ts'
 
 const Charge = z.object({ orderId: z.string(), cents: z.number().int() })
 

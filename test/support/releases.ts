@@ -4,27 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../packages/holdfast/src/adapters/index.ts'
-import {
-  contract,
-  event,
-  service,
-  sql,
-  type SqlExecutor,
-  type System,
-  system,
-  subscribe,
-} from '../../packages/holdfast/src/model/index.ts'
-import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import {
-  type Network,
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-  type World,
-} from '../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { ServiceHost } from '../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
+import { contract, event } from '../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../packages/holdfast/src/model/service.ts'
+import { sql, type SqlExecutor } from '../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import type { Network, World } from '../../packages/holdfast/src/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { outboxOf } from '../../packages/holdfast/src/execution/external-transaction.ts'
 import { eventually } from './eventually.ts'

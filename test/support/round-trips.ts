@@ -1,5 +1,6 @@
 /** Records the round trips that a pool's connections make. */
-import { type ConnectionPool, runTogether } from '../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
+import { runTogether } from '../../packages/holdfast/src/db/pooled-connection.ts'
 
 /** A pool that records. */
 export interface RecordedPool {

@@ -1,11 +1,11 @@
 /**
  * A `payments` server with scripted responses, and a client that calls it, in a manual world.
  */
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { Call } from '../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Call } from '../../packages/holdfast/src/model/handler.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
+import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** The origin at which the server listens. */

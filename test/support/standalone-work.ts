@@ -1,7 +1,8 @@
 /** Enqueues jobs and starts runs as a web process does, without a worker of its own. */
 import { createHoldfast, type Holdfast } from '../../packages/holdfast/src/adapters/holdfast.ts'
-import { type Database, frameworkExecutor } from '../../packages/holdfast/src/db/index.ts'
-import { type WorkerDeclarations, workerSystem } from '../../packages/holdfast/src/model/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { frameworkExecutor } from '../../packages/holdfast/src/db/framework-schema.ts'
+import { type WorkerDeclarations, workerSystem } from '../../packages/holdfast/src/model/worker.ts'
 
 export function workOn(db: Database, declarations: WorkerDeclarations): Holdfast {
   return createHoldfast({

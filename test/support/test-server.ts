@@ -2,19 +2,17 @@
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/index.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/index.ts'
-import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
-import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-  type WireHandler,
-  type WireResponse,
-  type World,
-} from '../../packages/holdfast/src/base/world/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
+import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import type { Service } from '../../packages/holdfast/src/model/service.ts'
+import type { System } from '../../packages/holdfast/src/model/system.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
+import type { World } from '../../packages/holdfast/src/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 

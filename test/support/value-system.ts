@@ -9,7 +9,7 @@ import { type Call, type Service, sql, system } from 'holdfast'
 import { serve } from 'holdfast/node'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
 import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 

@@ -7,12 +7,13 @@ import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { isHoldfastError } from 'holdfast'
 import { connect } from 'holdfast/node'
-import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
 import {
   connectPostgres,
   ensureDatabase,

@@ -13,7 +13,7 @@ import {
   connectPostgres,
   ensureDatabase,
 } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { migrate } from '../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { createRoles } from '../../../test/support/documented-roles.ts'
 import { numbered, open } from '../../../test/support/migrating.ts'
 import { queryOnce } from '../../../test/support/postgres-cluster.ts'

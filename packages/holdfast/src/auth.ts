@@ -10,22 +10,24 @@ export {
   type GatewayHeaderOptions,
   sessionCookie,
   type SessionCookieOptions,
-} from './execution/auth/index.ts'
+} from './execution/auth/authenticators.ts'
+export type {
+  Authenticator,
+  CredentialContext,
+  SecurityScheme,
+  ToPrincipal,
+} from './model/authenticator.ts'
 export {
-  type Authenticator,
-  type CredentialContext,
   foreignService,
   type ForeignService,
   type ForeignServiceOptions,
-  type IdempotencyScope,
-  type PrincipalContext,
-  type SecurityScheme,
-  type Tenancy,
-  type ToPrincipal,
-  type WebhookPrincipalContext,
-  type VerifiedWebhook,
-  type Webhook,
-  type WebhookRequest,
-  type WebhookScheme,
-  type WebhookVerifier,
-} from './model/index.ts'
+} from './model/foreign-service.ts'
+export type { IdempotencyScope, PrincipalContext } from './model/principal.ts'
+export type { Tenancy, WebhookPrincipalContext } from './model/tenancy.ts'
+export type {
+  VerifiedWebhook,
+  Webhook,
+  WebhookRequest,
+  WebhookScheme,
+  WebhookVerifier,
+} from './model/http-route.ts'

@@ -4,16 +4,15 @@
  *
  * It uses no Node.js API and no other package, so it also runs in a browser.
  */
-export { HoldfastError, isHoldfastError } from './base/errors/index.ts'
+export { HoldfastError, isHoldfastError } from './base/errors/error.ts'
 export { compareHlc, formatHlc, type HlcTimestamp, HybridClock, parseHlc } from './base/time/hlc.ts'
+export type { CausalOrder } from './features/version-vectors/version-vector.ts'
 export {
-  type CausalOrder,
   type MergedValue,
-  type Sibling,
   type SiblingValues,
-  type Versioned,
   versioned,
   type VersionedOptions,
   type VersionedType,
   type WriteOptions,
-} from './features/version-vectors/index.ts'
+} from './features/version-vectors/versioned.ts'
+export type { Sibling, Versioned } from './features/version-vectors/siblings.ts'

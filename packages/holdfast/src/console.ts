@@ -3,7 +3,7 @@
  */
 export {
   type ConsoleOptions,
-  type ConsoleUser,
   createConsole,
   type HoldfastConsole,
-} from './console/index.ts'
+} from './console/create-console.ts'
+export type { ConsoleUser } from './console/context.ts'

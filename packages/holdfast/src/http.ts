@@ -1,31 +1,25 @@
 /**
  * `holdfast/http`: paging, files, server-sent events and raw routes on a service's public port (docs/build/http-api.md).
  */
-export type { ExternalResponse } from './base/errors/index.ts'
+export type { ExternalResponse } from './base/errors/error.ts'
+export type { CookieOptions, HttpResponse } from './model/http-response.ts'
+export type { CorsOptions, HttpApiOptions } from './model/http-api.ts'
+export type { ExternalConventions, FieldStyle } from './model/external-route.ts'
+export { errorBody, type ErrorBody, type PublicError } from './model/error-body.ts'
 export {
-  type CookieOptions,
-  type CorsOptions,
-  type ExternalConventions,
-  type FieldStyle,
-  type HttpApiOptions,
-  type ErrorBody,
-  errorBody,
-  type PublicError,
   type CursorKey,
   decodeCursor,
   type Page,
   type PageOptions,
   readPage,
-  type HttpResponse,
-  type HttpRoute,
+} from './model/pagination.ts'
+export type { HttpRoute } from './model/contract.ts'
+export {
+  type ByteRange,
   type Channel,
   type Chunks,
-  type Download,
-  type ByteRange,
   download,
-  type RawRoute,
-  rawRoute,
-  type PgPool,
+  type Download,
   type DownloadOptions,
   type EventSelection,
   type JobWatch,
@@ -36,8 +30,8 @@ export {
   watchJob,
   watchWorkflow,
   type WorkflowWatch,
-  type UploadContext,
-  type UploadedFile,
-  type UploadOptions,
-  withUpload,
-} from './model/index.ts'
+} from './model/streaming/streamed-output.ts'
+export { rawRoute, type RawRoute } from './model/streaming/raw-route.ts'
+export type { PgPool } from './model/dependency.ts'
+export type { UploadContext, UploadedFile, UploadOptions } from './model/streaming/upload.ts'
+export { withUpload } from './model/handler.ts'

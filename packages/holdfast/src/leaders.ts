@@ -1,10 +1,10 @@
 /**
  * `holdfast/leaders`: work that one instance does at a time (docs/build/leaders.md).
  */
-export { acceptToken } from './db/leases/index.ts'
+export { acceptToken } from './db/leases/fence.ts'
 export {
-  leader,
   type FencedCall,
+  leader,
   type Leader,
   type LeaderContext,
   type LeaderEffect,
@@ -12,4 +12,4 @@ export {
   type LeaderOptions,
   type LeaderPrepareContext,
   type LeaderRound,
-} from './model/index.ts'
+} from './model/leaders/leader.ts'

@@ -28,40 +28,31 @@ export {
 export { type RunningWorker, startWorker, type WorkerOptions } from './adapters/worker.ts'
 export { type Fetch, type FetchPolicy, wrapFetch } from './adapters/wrap/wrap-fetch.ts'
 export { wrap } from './adapters/wrap/wrap.ts'
-export {
-  classifyHttpError,
-  type AttemptContext,
-  type ErrorClassification,
-  type ErrorClass,
-  type Wrapped,
-  type WrappedFunction,
-} from './rpc/index.ts'
-export type { Emitted, OnceResult } from './execution/index.ts'
-export type { AccessMode, PublicOptions } from './execution/context/index.ts'
-export { fence } from './db/leases/index.ts'
-export type { EtcdOptions } from './host/index.ts'
-export type { RunningSystem } from './host/index.ts'
+export { classifyHttpError } from './rpc/client/classify-http-error.ts'
+export type { AttemptContext, Wrapped, WrappedFunction } from './rpc/client/wrap.ts'
+export type { ErrorClass, ErrorClassification } from './rpc/protocol/status.ts'
+export type { Emitted, OnceResult } from './execution/external-transaction.ts'
+export type { AccessMode, PublicOptions } from './execution/context/service-context.ts'
+export { fence } from './db/leases/fence.ts'
+export type { EtcdOptions } from './host/config/etcd-config.ts'
+export type { RunningSystem } from './host/run-system.ts'
 export type {
   CredentialsContext,
   CredentialsSource,
   ExternalCredentials,
   IssuedCredentials,
-  Risk,
-  TransactionFunction,
-} from './model/index.ts'
-export type { ServiceSnapshot } from './host/metrics/index.ts'
+} from './model/external-credentials.ts'
+export type { Risk } from './model/jobs/work-filter.ts'
+export type { TransactionFunction } from './model/own-client.ts'
+export type { ServiceSnapshot } from './host/metrics/snapshot.ts'
+export type { FailedWork, TelemetryEvent, TelemetryListener } from './telemetry/events.ts'
 export type {
-  FailedWork,
   FinishedSpan,
-  LogLevel,
-  LogListener,
-  LogRecord,
   SpanAttributes,
   SpanKind,
   SpanLink,
   SpanListener,
-  TelemetryEvent,
-  TelemetryListener,
-} from './telemetry/index.ts'
-export type { BrokerFactory } from './events/index.ts'
-export type { IncomingRequest } from './base/world/index.ts'
+} from './telemetry/span.ts'
+export type { LogLevel, LogListener, LogRecord } from './telemetry/log.ts'
+export type { BrokerFactory } from './events/broker/broker.ts'
+export type { IncomingRequest } from './base/world/network.ts'

@@ -3,17 +3,19 @@
  */
 export {
   type ComparedRecord,
-  type Difference,
-  type PagedRecords,
   pagedRecords,
+  type PagedRecords,
   type PagedRecordsOptions,
+  recordsQuery,
+  type RecordsQuery,
+} from './model/reconciliation/record-queries.ts'
+export {
+  type Difference,
   reconcile,
   type Reconciliation,
   type ReconciliationOptions,
   type RecordSource,
-  type RecordsQuery,
-  recordsQuery,
   type Repair,
   repairWith,
-} from './model/index.ts'
-export { type RecordsContext, selectRecords } from './features/reconciliation/index.ts'
+} from './model/reconciliation/reconciliation.ts'
+export { type RecordsContext, selectRecords } from './features/reconciliation/select-records.ts'

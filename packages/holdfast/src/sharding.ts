@@ -2,13 +2,9 @@
  * `holdfast/sharding`: spreads a service's data over several PostgreSQL servers (docs/build/sharding.md).
  */
 export {
-  scatterGather,
   type ScatterContext,
+  scatterGather,
   type ScatterGatherOptions,
-  sharded,
-  type ShardedDatabase,
-  type ShardingOptions,
-  type ShardKey,
-  type ShardKeys,
-  type ShardKeyType,
-} from './model/index.ts'
+} from './model/sharding/scatter-gather.ts'
+export { sharded, type ShardedDatabase, type ShardKeys } from './model/sharding/sharding.ts'
+export type { ShardingOptions, ShardKey, ShardKeyType } from './model/sharding/sharding-options.ts'

@@ -6,32 +6,26 @@ import { after } from 'node:test'
 import { contract, event, job, service, sql, subscribe, withPrepare, workflow } from 'holdfast'
 import type { Risk } from 'holdfast/node'
 import { z } from 'zod'
-import {
-  type Database,
-  type Executor,
-  openDatabase,
-} from '../../../packages/holdfast/src/db/index.ts'
-import { executeTransaction } from '../../../packages/holdfast/src/execution/index.ts'
-import type { AttemptRecord } from '../../../packages/holdfast/src/execution/work/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import type { Executor } from '../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { executeTransaction } from '../../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import type { AttemptRecord } from '../../../packages/holdfast/src/execution/work/history.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/changes.ts'
 import { JOBS } from '../../../packages/holdfast/src/features/jobs/snapshots.ts'
 import { retryRun, showRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
-import { serviceContextOf, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import type {
-  EndingContext,
-  HandlerExecutor,
-  QueueOptions,
-  TransactionContext,
-} from '../../../packages/holdfast/src/model/index.ts'
-import {
-  type LogRecord,
-  newTrace,
-  runInContext,
-  type TelemetryEvent,
-} from '../../../packages/holdfast/src/telemetry/index.ts'
+import { serviceContextOf, type ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
+import type { EndingContext } from '../../../packages/holdfast/src/model/attempt-ending.ts'
+import type { HandlerExecutor } from '../../../packages/holdfast/src/model/executor.ts'
+import type { QueueOptions } from '../../../packages/holdfast/src/model/work-queue.ts'
+import type { TransactionContext } from '../../../packages/holdfast/src/model/handler.ts'
+import type { LogRecord } from '../../../packages/holdfast/src/telemetry/log.ts'
+import { newTrace } from '../../../packages/holdfast/src/telemetry/trace-context.ts'
+import { runInContext } from '../../../packages/holdfast/src/telemetry/context.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
 import { postgres } from '../../support/databases.ts'
 import { log, readLog, SECOND, startHost } from '../work-queue/rig.ts'
-import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { operatorStore } from '../../../packages/holdfast/src/features/jobs/store.ts'
 import { type VirtualProcess, VirtualTime } from '../work-queue/virtual-time.ts'
 
 /** Each place in which the application's code runs as part of an attempt. */

@@ -5,17 +5,16 @@
 import assert from 'node:assert/strict'
 import { AsyncResource } from 'node:async_hooks'
 import { type Service, system } from 'holdfast'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
-import {
-  type Database,
-  type Executor,
-  openDatabase,
-  RANK_SQL,
-} from '../../../packages/holdfast/src/db/index.ts'
-import type { HostOptions, ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import type { Executor } from '../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { RANK_SQL } from '../../../packages/holdfast/src/db/tables/work.ts'
+import type { HostOptions } from '../../../packages/holdfast/src/host/host-options.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
 import { appendStatement } from '../../../packages/holdfast/src/host/overrides/store.ts'
-import type { OverrideLimits } from '../../../packages/holdfast/src/policy/index.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
+import type { OverrideLimits } from '../../../packages/holdfast/src/policy/overrides.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import type { Driver, Ending, Item, User, Work } from './driver.ts'
 import { type VirtualProcess, VirtualTime } from './virtual-time.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { selectNextWork } from '../../../packages/holdfast/src/execution/work/index.ts'
+import { selectNextWork } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { jobDriver } from '../../features/jobs/driver.ts'
 import { engines } from '../../support/databases.ts'
 import type { Ending, Item, User, Work } from './driver.ts'

@@ -6,22 +6,23 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { edge, system, type System } from 'holdfast'
 import { type AccessMode, type IncomingRequest, type TelemetryEvent } from 'holdfast/node'
-import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../packages/holdfast/src/rpc/client/client.ts'
 import { loadHost } from '../../../packages/holdfast/src/adapters/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
-import { type ConnectionPool, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
+import type { ConnectionPool } from '../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { readConfig } from '../../../packages/holdfast/src/host/config/config.ts'
 import { assertAcknowledged } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { isOutage } from '../../../packages/holdfast/src/events/delivery/failures.ts'
 import {
   REPORT_INTERVAL_MS,
   UNKNOWN_CALLERS_MAX,
 } from '../../../packages/holdfast/src/rpc/server/access-control.ts'
-import {
-  type WireHandler,
-  type WireResponse,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+import type {
+  WireHandler,
+  WireResponse,
+} from '../../../packages/holdfast/src/base/world/network.ts'
 import {
   accessSystem,
   cloudEvent,

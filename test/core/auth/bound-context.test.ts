@@ -8,18 +8,16 @@ import { command, contract, edge, event, query, service, withPrepare, workflow }
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { insideTransaction } from '../../../packages/holdfast/src/db/transaction-context.ts'
-import { createClient, wrapFunctions } from '../../../packages/holdfast/src/rpc/index.ts'
-import {
-  currentPrincipal,
-  newTrace,
-  runInContext,
-} from '../../../packages/holdfast/src/telemetry/index.ts'
-import { Deadline } from '../../../packages/holdfast/src/base/time/index.ts'
+import { createClient } from '../../../packages/holdfast/src/rpc/client/client.ts'
+import { wrapFunctions } from '../../../packages/holdfast/src/rpc/client/wrap.ts'
+import { currentPrincipal, runInContext } from '../../../packages/holdfast/src/telemetry/context.ts'
+import { newTrace } from '../../../packages/holdfast/src/telemetry/trace-context.ts'
+import { Deadline } from '../../../packages/holdfast/src/base/time/deadline.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
-import { workflowRuntimeOf } from '../../../packages/holdfast/src/features/workflows/index.ts'
-import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
-import { migrate } from '../../../packages/holdfast/src/db/index.ts'
+import { workflowRuntimeOf } from '../../../packages/holdfast/src/features/workflows/runtime.ts'
+import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/service-context.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { bearer, startHarness } from './harness.ts'
 import { holdfast } from '../../support/holdfast.ts'

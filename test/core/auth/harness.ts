@@ -2,17 +2,17 @@
  * Runs services in a `ManualWorld` for the authentication tests, and records everything they send.
  */
 import { inspect } from 'node:util'
-import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/service-context.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
 import {
   type ExternalService,
-  type Service,
-  type System,
   system,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
-import type { WireHandler } from '../../../packages/holdfast/src/base/world/index.ts'
+  type System,
+} from '../../../packages/holdfast/src/model/system.ts'
+import type { Service } from '../../../packages/holdfast/src/model/service.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
+import type { WireHandler } from '../../../packages/holdfast/src/base/world/network.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */

@@ -28,13 +28,14 @@ import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import type { WorkflowWaiter, Emit } from '../../../packages/holdfast/src/model/index.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import type { WorkflowWaiter } from '../../../packages/holdfast/src/model/workflows/workflow-client.ts'
+import type { Emit } from '../../../packages/holdfast/src/model/handler.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 

@@ -3,11 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  decodePrincipal,
-  qualifyId,
-  unqualifyId,
-} from '../../../packages/holdfast/src/execution/auth/index.ts'
+import { decodePrincipal } from '../../../packages/holdfast/src/execution/auth/principal.ts'
+import { qualifyId, unqualifyId } from '../../../packages/holdfast/src/execution/auth/tenant-id.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { order, startTenants } from './tenants-system.ts'
 import { holdfast } from '../../support/holdfast.ts'

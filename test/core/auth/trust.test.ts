@@ -16,7 +16,7 @@ import {
   subscribe,
 } from 'holdfast'
 import { z } from 'zod'
-import { encodePrincipal } from '../../../packages/holdfast/src/execution/auth/index.ts'
+import { encodePrincipal } from '../../../packages/holdfast/src/execution/auth/principal.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { startHarness } from './harness.ts'

@@ -17,12 +17,13 @@ import {
   system,
 } from 'holdfast'
 import { sharded } from 'holdfast/sharding'
-import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../packages/holdfast/src/rpc/client/client.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
-import { type ConnectionPool, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
+import type { ConnectionPool } from '../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import { postgres } from '../../support/databases.ts'
 import { recordRoundTrips } from '../../support/round-trips.ts'
 

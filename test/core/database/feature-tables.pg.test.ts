@@ -7,25 +7,19 @@ import { test } from 'node:test'
 import { contract, query, workflow, schedule, service, type Service, sql, system } from 'holdfast'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
-import {
-  type Database,
-  migrate,
-  migrationStatus,
-  openDatabase,
-} from '../../../packages/holdfast/src/db/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { migrate, migrationStatus } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
-import {
-  featureTablesFor,
-  serviceContextOf,
-  type ServiceHost,
-} from '../../../packages/holdfast/src/host/index.ts'
+import { featureTablesFor } from '../../../packages/holdfast/src/host/feature.ts'
+import { serviceContextOf, type ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines, freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { createRoles } from '../../support/documented-roles.ts'

@@ -5,13 +5,13 @@ import { job } from 'holdfast'
 import { startWorker } from 'holdfast/node'
 import { Pool } from 'pg'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { CleanupStack } from '../../../packages/holdfast/src/base/async/index.ts'
+import { CleanupStack } from '../../../packages/holdfast/src/base/async/cleanup-stack.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import { installTool } from '../../../tools/test/install-servers.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'

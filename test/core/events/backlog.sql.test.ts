@@ -4,16 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { BacklogOptions } from '../../../packages/holdfast/src/model/contract.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
 import {
+  type BacklogOptions,
   contract,
   event,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../../packages/holdfast/src/model/index.ts'
+} from '../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
 import { redrive } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import {
   adjustBacklog,

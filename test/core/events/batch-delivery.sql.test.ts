@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'

@@ -1,15 +1,12 @@
 /** Batch subscriptions: several events in one handler invocation and one transaction. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import {
-  contract,
-  event,
-  service,
-  type SqlExecutor,
-  system,
-  subscribe,
-  subscribeBatch,
-} from '../../../packages/holdfast/src/model/index.ts'
+import { contract, event } from '../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import type { SqlExecutor } from '../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
+import { subscribeBatch } from '../../../packages/holdfast/src/model/batch-subscription.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,

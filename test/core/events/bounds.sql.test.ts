@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import { listDeadLetters } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'

@@ -3,9 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush, createRelay } from '../../../packages/holdfast/src/events/index.ts'
+import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
+import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
 import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
-import { enqueueReceived } from '../../../packages/holdfast/src/execution/outbox/index.ts'
+import { enqueueReceived } from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
 import {

@@ -2,22 +2,18 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import {
-  withPrepare,
-  contract,
-  external,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  subscribe,
-} from '../../../packages/holdfast/src/model/index.ts'
-import { currentContext } from '../../../packages/holdfast/src/telemetry/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { withPrepare } from '../../../packages/holdfast/src/model/handler.ts'
+import { contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { external, system } from '../../../packages/holdfast/src/model/system.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql, type SqlExecutor } from '../../../packages/holdfast/src/model/executor.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
+import { currentContext } from '../../../packages/holdfast/src/telemetry/context.ts'
 import type {
   IncomingRequest,
   WireResponse,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/network.ts'
 import {
   BATCH_MEDIA_TYPE,
   EVENT_MEDIA_TYPE,

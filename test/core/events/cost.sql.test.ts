@@ -8,22 +8,20 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../../packages/holdfast/src/db/connection.ts'
 import { EdgeSender } from '../../../packages/holdfast/src/events/delivery/edge-sender.ts'
 import { EventQueue } from '../../../packages/holdfast/src/events/delivery/event-queue.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
 import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
 import { Dispatcher } from '../../../packages/holdfast/src/events/relay/dispatcher.ts'
-import { noWatermark } from '../../../packages/holdfast/src/execution/outbox/index.ts'
-import {
-  contract,
-  type EmitOptions,
-  service,
-  subscribe,
-  subscribeBatch,
-  system as declareSystem,
-} from '../../../packages/holdfast/src/model/index.ts'
+import { noWatermark } from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
+import { contract } from '../../../packages/holdfast/src/model/contract.ts'
+import type { EmitOptions } from '../../../packages/holdfast/src/model/handler.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
+import { subscribeBatch } from '../../../packages/holdfast/src/model/batch-subscription.ts'
+import { system as declareSystem } from '../../../packages/holdfast/src/model/system.ts'
 import { engines, pglite, postgres } from '../../support/databases.ts'
 import {
   emitSteps,

@@ -8,13 +8,15 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { after, beforeEach, describe, test } from 'node:test'
-import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
-import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { readMigrations } from '../../../packages/holdfast/src/host/migrations.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
 import { connectPglite } from '../../../packages/holdfast/src/adapters/pglite/pglite.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { userName } from '../../../packages/holdfast/src/cli/operations/author.ts'

@@ -9,8 +9,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Network, WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import type { Network } from '../../../packages/holdfast/src/base/world/world.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
 import { problemReply } from '../../../packages/holdfast/src/rpc/protocol/problem-details.ts'
 import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
 import {

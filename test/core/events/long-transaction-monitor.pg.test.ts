@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Client } from 'pg'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
 import { LongTransactionMonitor } from '../../../packages/holdfast/src/execution/outbox/long-transaction-monitor.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

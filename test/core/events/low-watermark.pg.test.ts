@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import { LowWatermarks } from '../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
 import { deleteAndFetch } from '../../../packages/holdfast/src/execution/outbox/reader.ts'
 import { pglite, postgres } from '../../support/databases.ts'

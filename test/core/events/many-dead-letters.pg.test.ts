@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import {
   listDecisions,
   listDeadLetters,

@@ -7,12 +7,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { Relays, recordingBroker } from '../../support/event-relays.ts'

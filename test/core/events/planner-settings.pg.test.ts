@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event } from '../../../packages/holdfast/src/model/index.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
-import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
+import { contract, event } from '../../../packages/holdfast/src/model/contract.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { nodeClock } from '../../../packages/holdfast/src/base/world/node.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { BacklogGauge } from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
 import { LowWatermarks } from '../../../packages/holdfast/src/execution/outbox/low-watermark.ts'

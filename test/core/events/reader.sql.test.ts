@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import type { Broker } from '../../../packages/holdfast/src/events/broker/broker.ts'
 import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
 import {

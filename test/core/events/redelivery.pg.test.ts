@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
 import {
   listDeadLetters,
   redrive,
@@ -17,7 +17,7 @@ import { receive } from '../../../packages/holdfast/src/events/consumer/consumer
 import {
   CRASHES_PARKED,
   PARKED_BY_CRASHES,
-} from '../../../packages/holdfast/src/execution/work/index.ts'
+} from '../../../packages/holdfast/src/execution/work/crashes.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,

@@ -4,23 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
 import { z } from 'zod'
 import {
   command,
   contract,
   event,
-  voidSchema,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { Upcasters } from '../../../packages/holdfast/src/model/contract.ts'
-import {
-  formatTimestamp,
-  type WireResponse,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+  type Upcasters,
+} from '../../../packages/holdfast/src/model/contract.ts'
+import { voidSchema } from '../../../packages/holdfast/src/model/schema.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
+import { formatTimestamp } from '../../../packages/holdfast/src/base/world/timestamp.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
 import { purgeInboxRange } from '../../../packages/holdfast/src/events/envelope/retention.ts'
 import {
   EVENT_MEDIA_TYPE,

@@ -5,16 +5,16 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
-import { redrive, skip } from '../../../packages/holdfast/src/events/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { redrive, skip } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import {
   enqueueReceived,
   findWaiting,
   settle,
-  type StoredEvent,
   takeAlong,
-} from '../../../packages/holdfast/src/execution/outbox/index.ts'
-import type { Release } from '../../../packages/holdfast/src/execution/work/index.ts'
+} from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
+import type { StoredEvent } from '../../../packages/holdfast/src/execution/outbox/stored-event.ts'
+import type { Release } from '../../../packages/holdfast/src/execution/work/transitions.ts'
 import { postgres } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, queueOutbox, storedEvent } from '../../support/event-relays.ts'
 import { clear, eventDatabase, outboxSize } from '../../support/event-world.ts'

@@ -11,14 +11,12 @@ import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/networ
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
-import {
-  migrate,
-  openDatabase,
-  type ConnectionPool,
-} from '../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import type { ConnectionPool } from '../../../packages/holdfast/src/db/connection.ts'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
-import { loadFeatures } from '../../../packages/holdfast/src/features/loader/index.ts'
-import { featureTablesFor } from '../../../packages/holdfast/src/host/index.ts'
+import { loadFeatures } from '../../../packages/holdfast/src/features/loader/load-features.ts'
+import { featureTablesFor } from '../../../packages/holdfast/src/host/feature.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { pglite } from '../../support/databases.ts'
 

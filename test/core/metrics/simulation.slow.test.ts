@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import {
-  createRecorder,
-  type Labels,
-  MemorySink,
-  type MetricKey,
-} from '../../../packages/holdfast/src/host/metrics/index.ts'
+import { createRecorder } from '../../../packages/holdfast/src/host/metrics/recorder.ts'
+import type { Labels, MetricKey } from '../../../packages/holdfast/src/host/metrics/definitions.ts'
+import { MemorySink } from '../../../packages/holdfast/src/host/metrics/memory-sink.ts'
 import { byLevel } from '../../support/level.ts'
 import { assertProtected } from '../../support/seeds.ts'
 import { notebook, notes } from './notes.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FEATURES } from '../../../packages/holdfast/src/features/index.ts'
-import { registerOperations } from '../../../packages/holdfast/src/host/admin/index.ts'
+import { registerOperations } from '../../../packages/holdfast/src/host/admin/registry.ts'
 import { eventually } from '../../support/eventually.ts'
 import { isFull } from '../../support/level.ts'
 import { PARK_OUTBOX_SQL } from '../../support/park-outbox.ts'

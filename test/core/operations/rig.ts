@@ -3,18 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { serve } from 'holdfast/node'
-import {
-  connectService,
-  httpNetwork,
-  nodeWorld,
-} from '../../../packages/holdfast/src/adapters/index.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { connectService, nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
+import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import type { OperationResults } from '../../../packages/holdfast/src/features/index.ts'
-import {
-  createMover,
-  type Mover,
-} from '../../../packages/holdfast/src/features/sharding/moves/index.ts'
-import { readConfig } from '../../../packages/holdfast/src/host/index.ts'
+import { createMover } from '../../../packages/holdfast/src/features/sharding/moves/mover.ts'
+import type { Mover } from '../../../packages/holdfast/src/features/sharding/moves/move.ts'
+import { readConfig } from '../../../packages/holdfast/src/host/config/config.ts'
 import { type CliResult, runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { declareOffice } from './desk/office.ts'

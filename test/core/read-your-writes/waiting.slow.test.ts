@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
-import { readerSuffix } from '../../../packages/holdfast/src/db/positions/index.ts'
+import { readerSuffix } from '../../../packages/holdfast/src/db/positions/receipts.ts'
 import { articles, buildBlog, failingNames } from '../../support/read-model/system.ts'
 
 const { blog, feed, web } = buildBlog()

@@ -9,14 +9,11 @@ import assert from 'node:assert/strict'
 import dns from 'node:dns'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock, test } from 'node:test'
-import {
-  contract,
-  edge,
-  type Quota,
-  service,
-  sql,
-} from '../../../packages/holdfast/src/model/index.ts'
-import { RateLimiter } from '../../../packages/holdfast/src/policy/index.ts'
+import { contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { type Quota, service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { RateLimiter } from '../../../packages/holdfast/src/policy/rate-limit.ts'
 import { createSharedLookup } from '../../../packages/holdfast/src/adapters/http/dns-lookup.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
 import { payments } from '../../support/payments.ts'

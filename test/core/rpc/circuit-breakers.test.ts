@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { wrapFunctions } from '../../../packages/holdfast/src/rpc/index.ts'
-import { edge } from '../../../packages/holdfast/src/model/index.ts'
-import { CircuitBreaker } from '../../../packages/holdfast/src/policy/index.ts'
+import { wrapFunctions } from '../../../packages/holdfast/src/rpc/client/wrap.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { CircuitBreaker } from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { payments } from '../../support/payments.ts'
 import { startScripted, neverRespond } from '../../support/scripted-server.ts'

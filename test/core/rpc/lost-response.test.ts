@@ -6,15 +6,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import type { Call } from '../../../packages/holdfast/src/model/index.ts'
+import { createClient } from '../../../packages/holdfast/src/rpc/client/client.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import type { Call } from '../../../packages/holdfast/src/model/handler.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-  type World,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
+import type { World } from '../../../packages/holdfast/src/base/world/world.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { pay } from '../../support/payments.ts'
 import { charge, paymentsShop } from '../../support/payments-shop.ts'

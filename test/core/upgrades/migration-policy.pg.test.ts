@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { migrate } from '../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
 import {
   featureScope,
   neededNumberOf,

@@ -3,7 +3,8 @@
  * version. It runs the migration and observes PostgreSQL's locks, scans and catalog, so the result
  * depends neither on how a statement is written nor on the size of the tables.
  */
-import type { Database, Migration, Transaction } from '../../../packages/holdfast/src/db/index.ts'
+import type { Database, Transaction } from '../../../packages/holdfast/src/db/database.ts'
+import type { Migration } from '../../../packages/holdfast/src/db/migrations/migration.ts'
 import { neededNumberOf } from '../../../packages/holdfast/src/db/migrations/framework-migrations.ts'
 import {
   atomicScriptOf,

@@ -1,8 +1,8 @@
 /** Migrates a database as a later version of Holdfast would. */
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { Client } from 'pg'
-import { migrate } from '../../../packages/holdfast/src/db/index.ts'
-import { jobsFeature } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { jobsFeature } from '../../../packages/holdfast/src/features/jobs/feature.ts'
 import { open } from '../../support/migrating.ts'
 
 /** The number of the first migration that `jobsWith` adds. */

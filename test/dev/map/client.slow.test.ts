@@ -12,10 +12,10 @@ import { z } from 'zod'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import {
   command,
-  type Contract,
   contract,
+  type Contract,
   query,
-} from '../../../packages/holdfast/src/model/index.ts'
+} from '../../../packages/holdfast/src/model/contract.ts'
 import { orders } from '../../../examples/market/orders/contract.ts'
 import { findCompileErrors } from '../../support/compile.ts'
 import { payments } from '../../support/payments.ts'

@@ -15,17 +15,13 @@ import { pathToFileURL } from 'node:url'
 import { after as afterAll, test } from 'node:test'
 import { openPgliteMemory } from '../../../packages/dev/src/pglite/index.ts'
 import { buildMap, type SystemMap } from '../../../packages/dev/src/map/index.ts'
-import {
-  withPrepare,
-  contract,
-  edge,
-  query,
-  service,
-  sql,
-  system,
-  type System,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
+import { withPrepare } from '../../../packages/holdfast/src/model/handler.ts'
+import { contract, query } from '../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../../packages/holdfast/src/model/system.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
 import { type SimulateOptions, simulateEach } from '../../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
 import { createPrng } from '../../../packages/dev/src/map/prng.ts'

@@ -10,14 +10,14 @@ import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../../packages/dev/src/map/index.ts'
 import {
   command,
-  compensation,
   contract,
+  type Operations,
   query,
-  service,
-  sql,
-  system,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { Operations } from '../../../packages/holdfast/src/model/contract.ts'
+} from '../../../packages/holdfast/src/model/contract.ts'
+import { compensation } from '../../../packages/holdfast/src/model/compensation.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
 import { market } from '../../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../../support/payments.ts'
 import { charge, paymentsShop } from '../../support/payments-shop.ts'

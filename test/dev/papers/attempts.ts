@@ -2,11 +2,11 @@
  * Experiments on how retries and hedging affect load and tail latency (N1, N3 and N13).
  */
 import {
+  type AttemptOutcome,
   AttemptScheduler,
-  Hedge,
-  RetryBudget,
-} from '../../../packages/holdfast/src/policy/index.ts'
-import type { AttemptOutcome } from '../../../packages/holdfast/src/policy/attempts.ts'
+} from '../../../packages/holdfast/src/policy/attempts.ts'
+import { Hedge } from '../../../packages/holdfast/src/policy/hedge.ts'
+import { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
 import { backoffMs } from '../../../packages/holdfast/src/policy/backoff.ts'
 import { percentile, seededRandom } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'

@@ -5,17 +5,21 @@
  * after 200 ms and retry. The failure is metastable because the server still processes abandoned
  * requests, while retries keep the queue full.
  */
-import { edge } from '../../../packages/holdfast/src/model/index.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
 import {
   AdmissionController,
-  AttemptScheduler,
-  CircuitBreaker,
   priorityLevel,
-  type OutcomeClass,
+} from '../../../packages/holdfast/src/policy/admission.ts'
+import { AttemptScheduler } from '../../../packages/holdfast/src/policy/attempts.ts'
+import {
+  type BreakerOptions,
+  CircuitBreaker,
+} from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
+import {
   OUTCOME_TRAITS,
-  RetryBudget,
-} from '../../../packages/holdfast/src/policy/index.ts'
-import type { BreakerOptions } from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
+  type OutcomeClass,
+} from '../../../packages/holdfast/src/policy/outcome-class.ts'
+import { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
 import { payments } from '../../support/payments.ts'
 import { QueueSimulator } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'

@@ -8,10 +8,10 @@
 import {
   AdmissionController,
   criticalities,
+  type Criticality,
   priorityLevel,
-  LatencyHistogram,
-} from '../../../packages/holdfast/src/policy/index.ts'
-import type { Criticality } from '../../../packages/holdfast/src/policy/admission.ts'
+} from '../../../packages/holdfast/src/policy/admission.ts'
+import { LatencyHistogram } from '../../../packages/holdfast/src/policy/latency-histogram.ts'
 import { percentile, QueueSimulator } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'
 

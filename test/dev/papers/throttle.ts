@@ -6,7 +6,8 @@
  * rejection rate. A Holdfast edge sends every first attempt and limits only retries, because the
  * service sheds load cheaply and by criticality.
  */
-import { AttemptScheduler, RetryBudget } from '../../../packages/holdfast/src/policy/index.ts'
+import { AttemptScheduler } from '../../../packages/holdfast/src/policy/attempts.ts'
+import { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
 import { seededRandom } from '../../support/queue-simulator.ts'
 import type { Measurement, Paper } from './paper.ts'
 

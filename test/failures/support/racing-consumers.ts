@@ -4,18 +4,13 @@
  * The naive consumer checks and then acts. The Holdfast consumer inserts the inbox row first. The
  * instances share only the database.
  */
-import {
-  contract,
-  service,
-  type Service,
-  sql,
-  type SqlExecutor,
-  system,
-  type System,
-  subscribe,
-} from '../../../packages/holdfast/src/model/index.ts'
-import type { Database } from '../../../packages/holdfast/src/db/index.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
+import { contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { service, type Service } from '../../../packages/holdfast/src/model/service.ts'
+import { sql, type SqlExecutor } from '../../../packages/holdfast/src/model/executor.ts'
+import { system, type System } from '../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,

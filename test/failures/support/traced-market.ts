@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { ChargeLog } from '../../support/provider/charge-log.ts'
 import { createProvider, defaultBehavior, LOST } from '../../support/provider/provider.ts'
-import type { IncomingRequest } from '../../../packages/holdfast/src/base/world/index.ts'
+import type { IncomingRequest } from '../../../packages/holdfast/src/base/world/network.ts'
 
 /** Starts a provider that never fails, and returns its origin. */
 export async function startProvider(resources: AsyncDisposableStack): Promise<string> {

@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { forTenant, jobValues } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { forTenant } from '../../../packages/holdfast/src/features/jobs/actor.ts'
+import { jobValues } from '../../../packages/holdfast/src/features/jobs/values.ts'
 
 const seen: string[] = []
 const note = job({

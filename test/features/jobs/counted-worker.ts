@@ -3,7 +3,7 @@
  */
 import { type Job, service, type Workflow } from 'holdfast'
 import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -3,7 +3,8 @@
  */
 import { contract, job, service, sql } from 'holdfast'
 import { z } from 'zod'
-import { type Executor, isOwnedSql } from '../../../packages/holdfast/src/db/index.ts'
+import type { Executor } from '../../../packages/holdfast/src/db/connection.ts'
+import { isOwnedSql } from '../../../packages/holdfast/src/db/bucket-fence.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/changes.ts'
 import { JOBS } from '../../../packages/holdfast/src/features/jobs/snapshots.ts'
 import { operatorStore } from '../../../packages/holdfast/src/features/jobs/store.ts'

@@ -9,14 +9,13 @@ import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgre
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
 import { Client } from 'pg'
-import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import { claim } from '../../../packages/holdfast/src/execution/work/claim.ts'
 import { renew } from '../../../packages/holdfast/src/execution/work/heartbeat.ts'
-import {
-  type ClaimedItem,
-  measureQueues,
-  release,
-} from '../../../packages/holdfast/src/execution/work/index.ts'
+import type { ClaimedItem } from '../../../packages/holdfast/src/execution/work/kind.ts'
+import { measureQueues } from '../../../packages/holdfast/src/execution/work/measure.ts'
+import { release } from '../../../packages/holdfast/src/execution/work/transitions.ts'
 import { poll } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { fence, toCompletion } from '../../../packages/holdfast/src/features/jobs/lease.ts'
 import { withFenceSettings } from '../../../packages/holdfast/src/features/jobs/lock-waits.ts'

@@ -3,8 +3,8 @@
  */
 import { type Job, service, type Workflow } from 'holdfast'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/index.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { postgres } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'

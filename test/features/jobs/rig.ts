@@ -16,18 +16,16 @@ import {
   type TransactionContext,
 } from 'holdfast'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
-import { nodeRandom } from '../../../packages/holdfast/src/base/world/index.ts'
-import { type Database, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { executeTransaction } from '../../../packages/holdfast/src/execution/index.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
+import { nodeRandom } from '../../../packages/holdfast/src/base/world/node.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { executeTransaction } from '../../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { serviceContextOf, type ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
-import type { SqlExecutor } from '../../../packages/holdfast/src/model/index.ts'
-import {
-  type JobChange,
-  newTrace,
-  runInContext,
-  type TelemetryEvent,
-} from '../../../packages/holdfast/src/telemetry/index.ts'
+import type { SqlExecutor } from '../../../packages/holdfast/src/model/executor.ts'
+import type { JobChange, TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
+import { newTrace } from '../../../packages/holdfast/src/telemetry/trace-context.ts'
+import { runInContext } from '../../../packages/holdfast/src/telemetry/context.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import { database, type InstanceOptions } from '../workflows/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'

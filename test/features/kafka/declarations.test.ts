@@ -14,7 +14,8 @@ import {
   decodeTopicEnvelope,
   writeTopicEnvelope,
 } from '../../../packages/holdfast/src/events/envelope/topic-envelope.ts'
-import { parseKafkaUrl, readConfig } from '../../../packages/holdfast/src/host/index.ts'
+import { parseKafkaUrl } from '../../../packages/holdfast/src/host/config/kafka-config.ts'
+import { readConfig } from '../../../packages/holdfast/src/host/config/config.ts'
 import { declareShop } from '../../support/kafka-shop/system.ts'
 
 const { shop, orders, billing } = declareShop('shop')

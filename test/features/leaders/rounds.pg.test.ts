@@ -11,7 +11,7 @@ import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgre
 import { loadHost } from '../../../packages/holdfast/src/adapters/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../packages/holdfast/src/adapters/node.ts'
-import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
+import { readMigrations } from '../../../packages/holdfast/src/host/migrations.ts'
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { checkReplicas } from '../../../packages/holdfast/src/cli/doctor/replicas.ts'
-import { nodeClock } from '../../../packages/holdfast/src/base/world/index.ts'
+import { nodeClock } from '../../../packages/holdfast/src/base/world/node.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../support/postgres-cluster.ts'
 import {

@@ -7,11 +7,9 @@ import {
   SCHEDULE_OPERATIONS,
   type ScheduleResults,
 } from '../../../packages/holdfast/src/features/jobs/schedule-operations.ts'
-import {
-  type AdminOperations,
-  Parameters,
-  serviceContextOf,
-} from '../../../packages/holdfast/src/host/index.ts'
+import type { AdminOperations } from '../../../packages/holdfast/src/host/operation.ts'
+import { Parameters } from '../../../packages/holdfast/src/host/parameters.ts'
+import { serviceContextOf } from '../../../packages/holdfast/src/host/host.ts'
 import {
   overrideOperations,
   type OverrideResults,

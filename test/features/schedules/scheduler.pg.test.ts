@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { schedule, service, withPrepare } from 'holdfast'
-import type { ScheduleOptions } from '../../../packages/holdfast/src/model/index.ts'
-import { migrate } from '../../../packages/holdfast/src/db/index.ts'
+import type { ScheduleOptions } from '../../../packages/holdfast/src/model/schedules/schedule.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
 import {
   selectUnsettled,
   storeDeclared,
 } from '../../../packages/holdfast/src/features/jobs/declared-schedules.ts'
-import { readMigrations } from '../../../packages/holdfast/src/host/index.ts'
+import { readMigrations } from '../../../packages/holdfast/src/host/migrations.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { runCli } from '../../support/command-line.ts'
 import { engines, postgres } from '../../support/databases.ts'

@@ -15,7 +15,7 @@ import {
   type System,
   withPrepare,
 } from 'holdfast'
-import type { ScheduleOptions as NamedOptions } from '../../../packages/holdfast/src/model/index.ts'
+import type { ScheduleOptions as NamedOptions } from '../../../packages/holdfast/src/model/schedules/schedule.ts'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'

@@ -4,23 +4,18 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import { openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  type Workflow,
-  type WorkflowSnapshot,
-  workflow,
-  type Service,
-  service,
-  system,
-} from '../../../packages/holdfast/src/model/index.ts'
-import { header } from '../../../packages/holdfast/src/rpc/index.ts'
-import { type WireResponse } from '../../../packages/holdfast/src/base/world/index.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
+import { command, contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { compensation } from '../../../packages/holdfast/src/model/compensation.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { workflow, type Workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
+import type { WorkflowSnapshot } from '../../../packages/holdfast/src/model/workflows/workflow-client.ts'
+import { service, type Service } from '../../../packages/holdfast/src/model/service.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
+import { header } from '../../../packages/holdfast/src/rpc/protocol/headers.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
 import { type DatabaseEngine, engines, type FreshDatabase } from '../../support/databases.ts'
 import { database, defaults, log } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../packages/holdfast/src/adapters/index.ts'
-import { sqlTag } from '../../../packages/holdfast/src/db/index.ts'
-import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { sqlTag } from '../../../packages/holdfast/src/db/statement-tags.ts'
+import { workflow, type Workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { recordRoundTrips, summarizeRoundTrip } from '../../support/round-trips.ts'
 import { database, defaults, log, rooms, undoable, WorkflowRig, trips } from './rig.ts'

@@ -5,7 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { command, contract, edge, service } from '../../../packages/holdfast/src/model/index.ts'
+import { command, contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
 import { begin, declare } from './planner-rig.ts'
 import { database, rooms, trips } from './rig.ts'
 

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
-import { problemReply } from '../../../packages/holdfast/src/rpc/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
+import { problemReply } from '../../../packages/holdfast/src/rpc/protocol/problem-details.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, defaults, rooms, WorkflowRig, trips } from './rig.ts'
 

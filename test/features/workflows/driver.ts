@@ -3,12 +3,12 @@
  */
 import { contract, service, sql, workflow } from 'holdfast'
 import { z } from 'zod'
-import type { Executor } from '../../../packages/holdfast/src/db/index.ts'
-import { CANCEL_SQL } from '../../../packages/holdfast/src/execution/work/index.ts'
+import type { Executor } from '../../../packages/holdfast/src/db/connection.ts'
+import { CANCEL_SQL } from '../../../packages/holdfast/src/execution/work/transitions.ts'
 import { retryRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
 import { insertRuns, toRunRow } from '../../../packages/holdfast/src/features/workflows/client.ts'
-import { durationMs } from '../../../packages/holdfast/src/base/time/index.ts'
-import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { durationMs } from '../../../packages/holdfast/src/base/time/duration.ts'
+import { operatorStore } from '../../../packages/holdfast/src/features/jobs/store.ts'
 import type { Driver, Work } from '../../conformance/work-queue/driver.ts'
 
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })

@@ -1,7 +1,7 @@
 /**
  * Plans one run without I/O. The test chooses the time, and the outcome of each action.
  */
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
 import type { Journal } from '../../../packages/holdfast/src/features/workflows/journal.ts'
 import {
   type Action,
@@ -24,7 +24,8 @@ import {
   writeCheckpoint,
 } from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
 import { encodeResult } from '../../../packages/holdfast/src/features/workflows/values.ts'
-import { service, type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { service } from '../../../packages/holdfast/src/model/service.ts'
+import { workflow, type Workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { database, decisions, defaults, rooms, type Steps, trips } from './rig.ts'
 
 export const HOUR_MS = 3_600_000

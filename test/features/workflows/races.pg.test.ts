@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Connection } from '../../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import type { Connection } from '../../../packages/holdfast/src/db/connection.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,

@@ -9,13 +9,10 @@ import {
   receive,
   type StoredValue,
 } from '../../../packages/holdfast/src/features/workflows/received-values.ts'
-import {
-  command,
-  contract,
-  edge,
-  job,
-  unchecked,
-} from '../../../packages/holdfast/src/model/index.ts'
+import { command, contract } from '../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { job } from '../../../packages/holdfast/src/model/jobs/job.ts'
+import { unchecked } from '../../../packages/holdfast/src/model/unchecked.ts'
 import { declare, HOUR_MS, PlannedRun } from './planner-rig.ts'
 import { database, type Steps, trips } from './rig.ts'
 

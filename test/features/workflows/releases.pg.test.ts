@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/index.ts'
+import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/service-context.ts'
 import {
   admitRelease,
   checkRuns,
 } from '../../../packages/holdfast/src/features/workflows/releases.ts'
 import { serviceContextOf } from '../../../packages/holdfast/src/host/host.ts'
-import { type Workflow, workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { workflow, type Workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } from './rig.ts'
 

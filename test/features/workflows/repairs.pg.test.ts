@@ -14,7 +14,7 @@ import {
 } from '../../../packages/holdfast/src/features/workflows/admin.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, Gate, JobRig, media } from '../jobs/rig.ts'
-import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { operatorStore } from '../../../packages/holdfast/src/features/jobs/store.ts'
 import { changeJobs } from '../../../packages/holdfast/src/features/jobs/changes.ts'
 import { JOBS } from '../../../packages/holdfast/src/features/jobs/snapshots.ts'
 import { RUNS } from '../../../packages/holdfast/src/features/workflows/snapshots.ts'

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { purge } from '../../../packages/holdfast/src/execution/work/poll.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/features/jobs/worker.ts'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, rooms, trips, WorkflowRig } from './rig.ts'
 

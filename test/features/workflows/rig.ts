@@ -5,56 +5,50 @@
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import type { ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../packages/holdfast/src/adapters/index.ts'
+import type { ServiceHost } from '../../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../../packages/holdfast/src/adapters/assemble-host.ts'
+import type { Connection, ConnectionPool } from '../../../packages/holdfast/src/db/connection.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
 import {
-  type Connection,
-  type ConnectionPool,
-  type Database,
-  openDatabase,
-} from '../../../packages/holdfast/src/db/index.ts'
-import { retryRun, showRun } from '../../../packages/holdfast/src/features/workflows/admin.ts'
-import type { WorkflowDetails } from '../../../packages/holdfast/src/features/workflows/index.ts'
+  retryRun,
+  showRun,
+  type WorkflowDetails,
+} from '../../../packages/holdfast/src/features/workflows/admin.ts'
+import type {
+  WorkflowSnapshot,
+  WorkflowWaiter,
+  WorkflowWriter,
+} from '../../../packages/holdfast/src/model/workflows/workflow-client.ts'
+import { command, contract, event, query } from '../../../packages/holdfast/src/model/contract.ts'
+import { compensation } from '../../../packages/holdfast/src/model/compensation.ts'
 import {
-  type WorkflowWaiter,
-  command,
-  compensation,
-  contract,
   type DatabaseDeclaration,
-  edge,
-  event,
   type HandlerExecutor,
-  on,
-  query,
-  type Workflow,
-  type WorkflowSnapshot,
-  type WorkflowSteps,
-  type WorkflowWriter,
-  type Service,
-  service,
   sql,
   type SqlExecutor,
-  system,
-  withPrepare,
-} from '../../../packages/holdfast/src/model/index.ts'
+} from '../../../packages/holdfast/src/model/executor.ts'
+import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { on, type Workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
+import type { WorkflowSteps } from '../../../packages/holdfast/src/model/workflows/workflow-steps.ts'
+import { service, type Service } from '../../../packages/holdfast/src/model/service.ts'
+import { system } from '../../../packages/holdfast/src/model/system.ts'
+import { withPrepare } from '../../../packages/holdfast/src/model/handler.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../../packages/holdfast/src/events/envelope/envelope.ts'
-import { EVENTS_PATH } from '../../../packages/holdfast/src/rpc/index.ts'
-import { header } from '../../../packages/holdfast/src/rpc/protocol/headers.ts'
+import { EVENTS_PATH, header } from '../../../packages/holdfast/src/rpc/protocol/headers.ts'
 import {
   formatTraceparent,
   newTrace,
-  type TelemetryEvent,
-} from '../../../packages/holdfast/src/telemetry/index.ts'
-import {
-  nodeRandom,
-  type WireResponse,
-  type World,
-} from '../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../packages/holdfast/src/telemetry/trace-context.ts'
+import type { TelemetryEvent } from '../../../packages/holdfast/src/telemetry/events.ts'
+import { nodeRandom } from '../../../packages/holdfast/src/base/world/node.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
+import type { World } from '../../../packages/holdfast/src/base/world/world.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { operatorStore } from '../../../packages/holdfast/src/features/jobs/index.ts'
+import { operatorStore } from '../../../packages/holdfast/src/features/jobs/store.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 

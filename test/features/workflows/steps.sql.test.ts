@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/index.ts'
-import { workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { engines } from '../../support/databases.ts'
 import { database, decisions, defaults, log, rooms, trips, undoable, WorkflowRig } from './rig.ts'
 

@@ -3,15 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { connectPostgres } from '../../../packages/holdfast/src/adapters/index.ts'
+import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/index.ts'
-import { type Database, migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import { isFenced, type Lease } from '../../../packages/holdfast/src/execution/work/index.ts'
-import { GroupCommit } from '../../../packages/holdfast/src/execution/work/index.ts'
+} from '../../../packages/holdfast/src/base/world/node.ts'
+import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import { isFenced } from '../../../packages/holdfast/src/execution/work/classify-error.ts'
+import type { Lease } from '../../../packages/holdfast/src/execution/work/kind.ts'
+import { GroupCommit } from '../../../packages/holdfast/src/execution/work/group-commit.ts'
 import { toJournal } from '../../../packages/holdfast/src/features/workflows/stored-journal.ts'
 import {
   readInbox,

@@ -4,8 +4,9 @@
  */
 import { contract, service, sql, type Workflow } from 'holdfast'
 import { z } from 'zod'
-import { type Connection, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
-import type { HostOptions } from '../../../packages/holdfast/src/host/index.ts'
+import type { Connection } from '../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
+import type { HostOptions } from '../../../packages/holdfast/src/host/host-options.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { pglite } from '../../support/databases.ts'

@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import { sql, workflow } from '../../../packages/holdfast/src/model/index.ts'
+import { sql } from '../../../packages/holdfast/src/model/executor.ts'
+import { workflow } from '../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,

@@ -11,15 +11,17 @@ import { type ProjectionReader, stream, streamHistory } from 'holdfast/event-sou
 import type { LeaderLease } from 'holdfast/leaders'
 import { recordsQuery } from 'holdfast/reconciliation'
 import type { MountedSystem } from 'holdfast/node'
-import type { World } from '../../../packages/holdfast/src/base/world/index.ts'
+import type { World } from '../../../packages/holdfast/src/base/world/world.ts'
 import type { Stub } from 'holdfast-dev/testing'
 import type { Kysely } from 'kysely'
 import type { Pool, PoolClient } from 'pg'
 import { z } from 'zod'
-import type * as policy from '../../../packages/holdfast/src/policy/index.ts'
+import type { Bulkhead } from '../../../packages/holdfast/src/policy/bulkhead.ts'
+import type { CircuitBreaker } from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
+import type { EndpointCache } from '../../../packages/holdfast/src/policy/endpoint-cache.ts'
+import type { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
 
-export { after } from 'node:test'
-export { beforeEach } from 'node:test'
+export { after, beforeEach } from 'node:test'
 export { createServer } from 'node:http'
 export { getConnInfo } from '@hono/node-server/conninfo'
 export { default as express } from 'express'
@@ -122,10 +124,10 @@ export declare const input: { readonly token: LeaderLease['token'] }
 export declare const clock: World['clock']
 export declare const random: () => number
 export declare const nowMs: number
-export declare const budget: policy.RetryBudget
-export declare const breaker: policy.CircuitBreaker
-export declare const bulkhead: policy.Bulkhead<object>
-export declare const cache: policy.EndpointCache
+export declare const budget: RetryBudget
+export declare const breaker: CircuitBreaker
+export declare const bulkhead: Bulkhead<object>
+export declare const cache: EndpointCache
 export declare const tried: ReadonlySet<string>
 export declare const firstAttemptSucceeded: boolean
 export declare function send(): Promise<void>

@@ -1,17 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../holdfast/src/base/errors/index.ts'
-import {
-  contract,
-  edge,
-  event,
-  voidSchema,
-  query,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../../holdfast/src/model/index.ts'
+import { isHoldfastError } from '../../../holdfast/src/base/errors/error.ts'
+import { contract, event, query } from '../../../holdfast/src/model/contract.ts'
+import { edge } from '../../../holdfast/src/model/edge.ts'
+import { voidSchema } from '../../../holdfast/src/model/schema.ts'
+import { service } from '../../../holdfast/src/model/service.ts'
+import { sql } from '../../../holdfast/src/model/executor.ts'
+import { system } from '../../../holdfast/src/model/system.ts'
+import { subscribe } from '../../../holdfast/src/model/subscription.ts'
 import { chain, buildSystem } from '../../../../test/support/map-systems.ts'
 import { pay, payments } from '../../../../test/support/payments.ts'
 import { type Graph, buildGraph } from './graph.ts'

@@ -2,7 +2,7 @@
  * Reads the settings of the application's `pg.Pool`, with which Holdfast opens connections of its own.
  */
 import type { Pool, PoolConfig } from 'pg'
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { APPLICATION_POOL, type InternalServeOptions } from './internal-options.ts'
 import type { ServeOptions } from './serve.ts'
 

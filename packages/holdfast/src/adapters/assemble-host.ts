@@ -2,7 +2,8 @@
  * Puts a service host together from the core, the features and their adapters.
  */
 import { FEATURES } from '../features/index.ts'
-import { createServiceHost, type HostOptions, type ServiceHost } from '../host/index.ts'
+import { createServiceHost, type ServiceHost } from '../host/host.ts'
+import type { HostOptions } from '../host/host-options.ts'
 import { etcdLeases } from './etcd/lease-store.ts'
 import { parseMultipart } from './http/multipart.ts'
 

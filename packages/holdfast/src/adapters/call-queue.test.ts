@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../base/errors/index.ts'
-import { nodeClock } from '../base/world/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { nodeClock } from '../base/world/node.ts'
 import { CallQueue } from './call-queue.ts'
 
 /** Each call takes a second. */

@@ -8,8 +8,8 @@
  *   Q1. At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.
  *   Q2. Calls wait as long as others succeed. After `STALL_MS` without a success, the next failure rejects them all.
  */
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
-import type { World } from '../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import type { World } from '../base/world/world.ts'
 
 const WAITING_MAX = 100_000
 const STALL_MS = 30_000

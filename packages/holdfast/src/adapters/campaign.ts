@@ -1,11 +1,14 @@
 /**
  * Leader election for an application that does not declare a service.
  */
-import { describeEtcdProblem, type EtcdOptions } from '../host/index.ts'
-import { type ConnectionPool, migrate, openDatabase } from '../db/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import { assertKnownOptions, type LeaderLease, resolveLeaderTtlMs } from '../model/index.ts'
-import type { Duration } from '../base/time/index.ts'
+import { describeEtcdProblem, type EtcdOptions } from '../host/config/etcd-config.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import { migrate } from '../db/migrations/migrate.ts'
+import { openDatabase } from '../db/create-database.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import { type LeaderLease, resolveLeaderTtlMs } from '../model/leaders/leader.ts'
+import type { Duration } from '../base/time/duration.ts'
 import { httpNetwork } from './http/network.ts'
 import { nodeWorld } from './node.ts'
 import { borrowConnection, type PgPoolLike } from './postgres/borrowed-connection.ts'
@@ -66,7 +69,8 @@ export async function campaign(
   const { etcd, onError = console.error } = options
   const ttlMs = resolveLeaderTtlMs(name, options.ttl)
   assertValidEtcd(etcd)
-  const { Election, leadersFeature } = await import('../features/leaders/index.ts')
+  const { Election } = await import('../features/leaders/election.ts')
+  const { leadersFeature } = await import('../features/leaders/feature.ts')
   const externalLeases = etcd && (await import('./etcd/lease-store.ts')).etcdLeases(etcd)
   const connections = connect(options.database)
   const network = httpNetwork()

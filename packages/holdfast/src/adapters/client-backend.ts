@@ -1,11 +1,15 @@
 /**
  * How the client of an application reaches its databases (ADR 0121).
  */
-import { devHooks, nodeClock, nodeRandom, type World } from '../base/world/index.ts'
-import type { Executor } from '../db/index.ts'
-import type { WaitContext } from '../features/jobs/index.ts'
-import type { Job, System, WorkerDeclarations } from '../model/index.ts'
-import type { TelemetryEvent } from '../telemetry/index.ts'
+import { devHooks } from '../base/world/dev-hooks.ts'
+import { nodeClock, nodeRandom } from '../base/world/node.ts'
+import type { World } from '../base/world/world.ts'
+import type { Executor } from '../db/connection.ts'
+import type { WaitContext } from '../features/jobs/waits.ts'
+import type { Job } from '../model/jobs/job.ts'
+import type { System } from '../model/system.ts'
+import type { WorkerDeclarations } from '../model/worker.ts'
+import type { TelemetryEvent } from '../telemetry/events.ts'
 import type { WithDatabase } from './routes/respond-once.ts'
 
 /** The source of a client's timestamps and IDs. A test's own code runs in real time, but its work needs the kit's. */

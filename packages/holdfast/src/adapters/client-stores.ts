@@ -1,33 +1,27 @@
 /**
  * Connects the members of a client that read and manage work to its databases (ADR 0122).
  */
-import { nodeClock, nodeTimers } from '../base/world/index.ts'
-import { type Executor, Producer } from '../db/index.ts'
-import type { StoredValues } from '../execution/background/index.ts'
-import {
-  type CallerStore,
-  createJobWait,
-  EndWatcher,
-  jobValues,
-  JOBS_CHANNEL,
-  listDeclarations,
-  overrideWork,
-  type StoreTransaction,
-  type WaitContext,
-  type WithStore,
-} from '../features/jobs/index.ts'
-import { createWorkflowWait, jobsOf, workflowValues } from '../features/workflows/index.ts'
-import {
-  type AnyPrincipal,
-  type Job,
-  type JobClient,
-  type OverrideOptions,
-  type System,
-  WORKER,
-  type WorkflowClient,
-  type WorkOverride,
-} from '../model/index.ts'
-import { currentActor, currentContext, currentPrincipal } from '../telemetry/index.ts'
+import { nodeClock, nodeTimers } from '../base/world/node.ts'
+import type { Executor } from '../db/connection.ts'
+import { Producer } from '../db/producer.ts'
+import type { StoredValues } from '../execution/background/stored-values.ts'
+import type { CallerStore, StoreTransaction, WithStore } from '../features/jobs/store.ts'
+import { createJobWait } from '../features/jobs/client.ts'
+import { EndWatcher, type WaitContext } from '../features/jobs/waits.ts'
+import { jobValues } from '../features/jobs/values.ts'
+import { JOBS_CHANNEL } from '../features/jobs/runtime.ts'
+import { listDeclarations } from '../features/jobs/filter.ts'
+import { overrideWork } from '../features/jobs/overrides.ts'
+import { createWorkflowWait, jobsOf } from '../features/workflows/verbs.ts'
+import { workflowValues } from '../features/workflows/values.ts'
+import type { AnyPrincipal } from '../model/principal.ts'
+import type { Job } from '../model/jobs/job.ts'
+import type { JobClient } from '../model/jobs/job-client.ts'
+import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
+import type { System } from '../model/system.ts'
+import { WORKER } from '../model/worker.ts'
+import type { WorkflowClient } from '../model/workflows/workflow-client.ts'
+import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
 import { type Backend, CLIENT_WORLD, type Run, type Subject } from './client-backend.ts'
 
 /** Returns the subject of a call. `'*'` needs a system in which at most one service has jobs. */

@@ -1,10 +1,14 @@
 /**
  * The client for programs that are not Holdfast services.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import type { Network } from '../base/world/index.ts'
-import { assertKnownOptions, type Call, invalidDeclaration } from '../model/index.ts'
-import { type ClientOptions as CallerOptions, createClient as createCall } from '../rpc/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Network } from '../base/world/world.ts'
+import { assertKnownOptions, invalidDeclaration } from '../model/options.ts'
+import type { Call } from '../model/handler.ts'
+import {
+  type ClientOptions as CallerOptions,
+  createClient as createCall,
+} from '../rpc/client/client.ts'
 import { httpNetwork } from './http/network.ts'
 import { nodeWorld } from './node.ts'
 import { applicationTracer } from './telemetry/joining-tracer.ts'

@@ -6,24 +6,24 @@
  *   K2. The client keeps the process alive only while one of its calls is in progress.
  */
 import { Socket } from 'node:net'
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import {
   createNodeTimerWheel,
   nodeClock,
   nodeRandom,
   nodeTimers,
   sleepInRealTime,
-} from '../base/world/index.ts'
-import {
-  type ConnectionPool,
-  type Database,
-  type Executor,
-  openDatabase,
-  outsideTransaction,
-  registerClient,
-} from '../db/index.ts'
-import { assertKnownOptions, type System, WORKER, type WorkerDeclarations } from '../model/index.ts'
-import { guardListener, type TelemetryListener } from '../telemetry/index.ts'
+} from '../base/world/node.ts'
+import type { ConnectionPool, Executor } from '../db/connection.ts'
+import type { Database } from '../db/database.ts'
+import { openDatabase } from '../db/create-database.ts'
+import { outsideTransaction } from '../db/transaction-context.ts'
+import { registerClient } from '../db/framework-schema.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type { System } from '../model/system.ts'
+import { WORKER, type WorkerDeclarations } from '../model/worker.ts'
+import { guardListener } from '../telemetry/guard-listener.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
 import { type PoolSettings, readPool } from './application-pool.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject, Transact } from './client-backend.ts'

@@ -1,16 +1,13 @@
 /**
  * Runs the calls of a client on one of Holdfast's own pools.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
-import { nodeClock } from '../base/world/index.ts'
-import {
-  type Database,
-  type Executor,
-  frameworkExecutor,
-  LOCK_MS_DEFAULT,
-  setLockTimeout,
-} from '../db/index.ts'
-import type { Rows } from '../model/index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import { nodeClock } from '../base/world/node.ts'
+import type { Database } from '../db/database.ts'
+import type { Executor } from '../db/connection.ts'
+import { frameworkExecutor } from '../db/framework-schema.ts'
+import { LOCK_MS_DEFAULT, setLockTimeout } from '../db/transaction.ts'
+import type { Rows } from '../model/executor.ts'
 import { CallQueue } from './call-queue.ts'
 
 const TRANSACTION = { timeoutMs: 30_000 }

@@ -8,42 +8,40 @@
  *       function outside a step.
  *   H3. Telemetry reports only what is known to have committed, and so nothing of `in(tx)`.
  */
-import { assert, HoldfastError } from '../base/errors/index.ts'
-import { currentTransaction, type Executor, Producer, toExecutor } from '../db/index.ts'
-import type { StoredValues } from '../execution/background/index.ts'
-import { cancelKey, type Emitted, type OnceResult, outboxOf, runOnce } from '../execution/index.ts'
-import { captureEvent, OUTBOX_CHANNEL, ApplicationOutbox } from '../execution/outbox/index.ts'
-import { createJobWriter, jobValues, JOBS_CHANNEL, type WithJob } from '../features/jobs/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { currentTransaction } from '../db/transaction-context.ts'
+import type { Executor } from '../db/connection.ts'
+import { Producer } from '../db/producer.ts'
+import { toExecutor } from '../db/sql-clients/executor.ts'
+import type { StoredValues } from '../execution/background/stored-values.ts'
 import {
-  createWorkflowWriter,
-  type WithWorkflow,
-  workflowValues,
-} from '../features/workflows/index.ts'
-import {
-  type AnyPrincipal,
-  assertKnownOptions,
-  type EmitPayload,
-  type Event,
-  type EventOptions,
-  type Job,
-  type JobClient,
-  type JobWriter,
-  type NamedOperation,
-  sharesTables,
-  type System,
-  WORKER,
-  workerSystem,
-  type Workflow,
-  type WorkflowClient,
-  type WorkflowWriter,
-} from '../model/index.ts'
-import {
-  currentActor,
-  currentContext,
-  currentPrincipal,
-  type LogSink,
-  type TelemetryEvent,
-} from '../telemetry/index.ts'
+  cancelKey,
+  type Emitted,
+  type OnceResult,
+  outboxOf,
+  runOnce,
+} from '../execution/external-transaction.ts'
+import { ApplicationOutbox, captureEvent } from '../execution/outbox/application-outbox.ts'
+import { OUTBOX_CHANNEL } from '../execution/outbox/next-due.ts'
+import { createJobWriter, type WithJob } from '../features/jobs/client.ts'
+import { jobValues } from '../features/jobs/values.ts'
+import { JOBS_CHANNEL } from '../features/jobs/runtime.ts'
+import { createWorkflowWriter, type WithWorkflow } from '../features/workflows/verbs.ts'
+import { workflowValues } from '../features/workflows/values.ts'
+import type { AnyPrincipal } from '../model/principal.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type { EmitPayload, Event, NamedOperation } from '../model/contract.ts'
+import type { EventOptions } from '../model/handler.ts'
+import type { Job } from '../model/jobs/job.ts'
+import type { JobClient, JobWriter } from '../model/jobs/job-client.ts'
+import { sharesTables, WORKER, workerSystem } from '../model/worker.ts'
+import type { System } from '../model/system.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import type { WorkflowClient, WorkflowWriter } from '../model/workflows/workflow-client.ts'
+import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
+import type { LogSink } from '../telemetry/logger.ts'
+import type { TelemetryEvent } from '../telemetry/events.ts'
 import {
   type Backend,
   CLIENT_WORLD,

@@ -1,11 +1,12 @@
 /**
  * The client of a process that runs services or a worker. It uses their pools.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import { distributionOf } from '../db/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
-import { refreshOverrides } from '../host/index.ts'
-import { sharesTables, type System } from '../model/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { distributionOf } from '../db/distribution.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import { refreshOverrides } from '../host/overrides/watcher.ts'
+import { sharesTables } from '../model/worker.ts'
+import type { System } from '../model/system.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject } from './client-backend.ts'
 import { createHoldfast, type Holdfast, serviceOfSubject } from './holdfast.ts'

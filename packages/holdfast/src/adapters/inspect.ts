@@ -1,9 +1,11 @@
 /**
  * Read-only inspections of Kafka and of certificate files, for the command line.
  */
-import { HoldfastError, isError } from '../base/errors/index.ts'
-import type { Config, KafkaAddress } from '../host/index.ts'
-import { expandServiceName, ServiceIdentities } from '../policy/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { isError } from '../base/errors/is-error.ts'
+import type { Config } from '../host/config/config.ts'
+import type { KafkaAddress } from '../host/config/kafka-config.ts'
+import { expandServiceName, ServiceIdentities } from '../policy/service-identity.ts'
 import { importAdapter } from './optional-module.ts'
 import type { Topic, TopicState } from './kafka/topics.ts'
 import { CertificateFiles } from './tls/certificate-files.ts'

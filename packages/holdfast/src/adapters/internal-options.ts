@@ -1,8 +1,9 @@
 /**
  * The options of `serve` that `holdfast dev` and `startWorker` set. They are symbols, so that no configuration can.
  */
-import type { Network } from '../base/world/index.ts'
-import type { Config, ServiceHost } from '../host/index.ts'
+import type { Network } from '../base/world/world.ts'
+import type { Config } from '../host/config/config.ts'
+import type { ServiceHost } from '../host/host.ts'
 
 /** Intercepts outgoing requests. */
 export const WRAP_NETWORK: unique symbol = Symbol('wrapNetwork')

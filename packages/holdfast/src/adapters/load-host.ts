@@ -1,9 +1,11 @@
 /**
  * Puts a service host together from the core, and from only the features and adapters that it needs (ADR 0106).
  */
-import { loadFeatures } from '../features/loader/index.ts'
-import { createServiceHost, type HostOptions, type ServiceHost, usageOf } from '../host/index.ts'
-import { bodyStyleOf } from '../model/index.ts'
+import { loadFeatures } from '../features/loader/load-features.ts'
+import { createServiceHost, type ServiceHost } from '../host/host.ts'
+import type { HostOptions } from '../host/host-options.ts'
+import { usageOf } from '../host/feature.ts'
+import { bodyStyleOf } from '../model/streaming/streamed-routes.ts'
 
 /** Like `assembleHost`, but it imports modules, so the simulator cannot use it. */
 export async function loadHost(options: HostOptions): Promise<ServiceHost> {

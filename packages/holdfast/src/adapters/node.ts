@@ -3,17 +3,14 @@
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Config } from '../host/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import { schemaNameOf, type Service, type System } from '../model/index.ts'
-import type { ConnectionPool } from '../db/index.ts'
-import {
-  type Network,
-  nodeClock,
-  nodeRandom,
-  createNodeTimerWheel,
-  type World,
-} from '../base/world/index.ts'
+import type { Config } from '../host/config/config.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { schemaNameOf } from '../model/executor.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import type { Network, World } from '../base/world/world.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../base/world/node.ts'
 import { connectPglite } from './pglite/pglite.ts'
 import { passwordFromFile } from './postgres/credentials.ts'
 import { databaseExists, ensureDatabase } from './postgres/ensure-database.ts'

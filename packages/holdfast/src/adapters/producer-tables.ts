@@ -12,25 +12,19 @@
  *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
  *       Only `in(tx)` accepts Citus, and only where a distributed service has installed two-phase commit.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import { nodeClock, nodeTimers } from '../base/world/index.ts'
-import {
-  claimSchema,
-  compareFramework,
-  type Database,
-  type Executor,
-  type FeatureTables,
-  findNonAtomicWrites,
-  findSchema,
-  mayHaveNonAtomicWrites,
-  migrate,
-  qualify,
-  readApplied,
-  USABLE_SCHEMAS_SQL,
-} from '../db/index.ts'
-import { jobsFeature } from '../features/jobs/index.ts'
-import { workflowsFeature } from '../features/workflows/index.ts'
-import { WORKER } from '../model/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../base/world/node.ts'
+import { claimSchema } from '../db/schema-owner.ts'
+import { compareFramework, type FeatureTables } from '../db/migrations/framework-migrations.ts'
+import type { Database } from '../db/database.ts'
+import type { Executor } from '../db/connection.ts'
+import { findNonAtomicWrites, mayHaveNonAtomicWrites } from '../db/atomic-commit.ts'
+import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
+import { migrate } from '../db/migrations/migrate.ts'
+import { readApplied } from '../db/migrations/migration-table.ts'
+import { jobsFeature } from '../features/jobs/feature.ts'
+import { workflowsFeature } from '../features/workflows/feature.ts'
+import { WORKER } from '../model/worker.ts'
 import type { Subject } from './client-backend.ts'
 
 const WAIT_MS = 10_000

@@ -4,7 +4,7 @@
  * Those runtimes have their own HTTP and TLS, and Bun also replaces the package undici. Services depend on the details of
  * all three, for example to know that a request was not sent. Jobs, workflows and schedules need only PostgreSQL.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 
 /** `feature` is the subject of the error's sentence. @throws HF_CONFIG_INVALID (effect none) */
 export function assertRunsOnNode(feature: string): void {

@@ -3,39 +3,30 @@
  * environment specifies.
  */
 import { hostname } from 'node:os'
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 import { assertRunsOnNode } from './runtime-check.ts'
-import { CleanupStack } from '../base/async/index.ts'
-import type { AccessMode, ServiceContext } from '../execution/context/index.ts'
-import { assertTopicsHaveKafka, type BrokerFactory } from '../events/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import {
-  assertPortsAreProtected,
-  type Config,
-  type EtcdOptions,
-  type HostOptions,
-  readConfig,
-  readRelease,
-  type RunningSystem,
-  runSystem,
-  serviceContextOf,
-  type ServiceHost,
-  type SystemOptions,
-} from '../host/index.ts'
-import {
-  assertCount,
-  type Environment,
-  type ExternalCredentials,
-  isForeign,
-  optionMs,
-  type Replacement,
-  type Service,
-  type System,
-  assertKnownOptions,
-  WORKER,
-} from '../model/index.ts'
-import { toCredentials } from '../rpc/index.ts'
-import { reportError, type TelemetryListener } from '../telemetry/index.ts'
+import { CleanupStack } from '../base/async/cleanup-stack.ts'
+import type { AccessMode, ServiceContext } from '../execution/context/service-context.ts'
+import { assertTopicsHaveKafka } from '../events/broker/publishing.ts'
+import type { BrokerFactory } from '../events/broker/broker.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { assertPortsAreProtected } from '../host/config/security-config.ts'
+import { type Config, readConfig } from '../host/config/config.ts'
+import type { EtcdOptions } from '../host/config/etcd-config.ts'
+import type { HostOptions } from '../host/host-options.ts'
+import { readRelease } from '../host/config/admin-config.ts'
+import { type RunningSystem, runSystem, type SystemOptions } from '../host/run-system.ts'
+import { serviceContextOf, type ServiceHost } from '../host/host.ts'
+import { assertCount, assertKnownOptions, optionMs } from '../model/options.ts'
+import type { Environment, Replacement } from '../model/dependency.ts'
+import type { ExternalCredentials } from '../model/external-credentials.ts'
+import { isForeign } from '../model/foreign-service.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import { WORKER } from '../model/worker.ts'
+import { toCredentials } from '../rpc/client/external/credentials.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
 import { createAdminApi, openAdminPort } from './admin-port.ts'
 import { assertValidEtcd } from './campaign.ts'
 import type { Holdfast } from './holdfast.ts'

@@ -1,11 +1,12 @@
 /**
  * Gives each service of a process a network with its own identity, as the configuration specifies.
  */
-import type { CleanupStack } from '../base/async/index.ts'
-import type { Config } from '../host/index.ts'
-import { expandServiceName } from '../policy/index.ts'
-import { reportError, type TelemetryListener } from '../telemetry/index.ts'
-import type { Network } from '../base/world/index.ts'
+import type { CleanupStack } from '../base/async/cleanup-stack.ts'
+import type { Config } from '../host/config/config.ts'
+import { expandServiceName } from '../policy/service-identity.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
+import type { Network } from '../base/world/world.ts'
 import { inProcessNetwork } from './http/in-process-network.ts'
 import { meshNetwork } from './mesh/mesh-network.ts'
 import { mutualTlsNetwork } from './tls/tls-network.ts'

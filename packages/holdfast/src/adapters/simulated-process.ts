@@ -1,9 +1,10 @@
 /**
  * The point at which the simulator gives a worker or a client the database of a simulated program.
  */
-import type { ConnectionPool } from '../db/index.ts'
-import type { HostOptions, ServiceHost } from '../host/index.ts'
-import type { TelemetryEvent, TelemetryListener } from '../telemetry/index.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import type { HostOptions } from '../host/host-options.ts'
+import type { ServiceHost } from '../host/host.ts'
+import type { TelemetryEvent, TelemetryListener } from '../telemetry/events.ts'
 import type { InstrumentListeners } from './telemetry/instruments.ts'
 
 /** A worker, as its options and its environment describe it. */

@@ -1,22 +1,16 @@
 /**
  * Runs jobs, workflows and schedules inside an application that uses nothing else of Holdfast (ADR 0104).
  */
-import { assert, HoldfastError } from '../base/errors/index.ts'
-import { Deadline, type Duration } from '../base/time/index.ts'
-import {
-  jobRuntimeOf,
-  settle,
-  type SettleOptions,
-  type SettleResult,
-} from '../features/jobs/index.ts'
-import { databasesOf, type RunningSystem, type ServiceHost } from '../host/index.ts'
-import {
-  assertKnownOptions,
-  hasWork,
-  waitOptionMs,
-  type WorkerDeclarations,
-  workerSystem,
-} from '../model/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { Deadline } from '../base/time/deadline.ts'
+import type { Duration } from '../base/time/duration.ts'
+import { jobRuntimeOf } from '../features/jobs/runtime.ts'
+import { settle, type SettleOptions, type SettleResult } from '../features/jobs/settle.ts'
+import { databasesOf, type ServiceHost } from '../host/host.ts'
+import type { RunningSystem } from '../host/run-system.ts'
+import { assertKnownOptions, waitOptionMs } from '../model/options.ts'
+import { hasWork, type WorkerDeclarations, workerSystem } from '../model/worker.ts'
 import { type PoolSettings, readPool } from './application-pool.ts'
 import type { Holdfast } from './holdfast.ts'
 import { ON_HOST_STARTED } from './internal-options.ts'

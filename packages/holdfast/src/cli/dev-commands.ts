@@ -2,8 +2,8 @@
  * Loads the commands of `holdfast-dev`, which a production installation does not include.
  */
 import type { Command } from 'commander'
-import { importOptional, resolveOptional } from '../adapters/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
+import { importOptional, resolveOptional } from '../adapters/optional-module.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { addConsoleCommand } from './console/console-command.ts'
 
 const ENTRY_POINT = 'holdfast-dev/cli'

@@ -6,8 +6,11 @@
  * records the whole chain.
  */
 import { inspect } from 'node:util'
-import { escapeText, isError, isHoldfastError } from '../base/errors/index.ts'
-import { type TelemetryEvent, findUserLocation } from '../telemetry/index.ts'
+import { escapeText } from '../base/errors/escape.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { TelemetryEvent } from '../telemetry/events.ts'
+import { findUserLocation } from '../telemetry/source-location.ts'
 
 /** The maximum number of causes to follow, because a chain can be circular. */
 const CAUSES_MAX = 8

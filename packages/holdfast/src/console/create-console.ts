@@ -2,16 +2,12 @@
  * The console that an application mounts behind its own login (ADR 0128).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import {
-  type DatabaseOptions,
-  fetchHandler,
-  NodeRequest,
-  nodeListener,
-  withinLimit,
-} from '../adapters/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import type { WireResponse } from '../base/world/index.ts'
-import { assertKnownOptions } from '../model/index.ts'
+import type { DatabaseOptions } from '../adapters/connect.ts'
+import { fetchHandler, nodeListener, NodeRequest } from '../adapters/http/mount.ts'
+import { withinLimit } from '../adapters/frameworks/forward.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { WireResponse } from '../base/world/network.ts'
+import { assertKnownOptions } from '../model/options.ts'
 import type { ConsoleUser } from './context.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { type ConsoleRequest, handleRequest, json } from './handler.ts'

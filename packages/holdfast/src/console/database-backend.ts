@@ -8,26 +8,24 @@
  *   D3. Each request reads the list of services again, so any process can serve any request.
  *   D4. The console creates and migrates no tables.
  */
-import {
-  connectIdle,
-  type DatabaseOptions,
-  httpNetwork,
-  nodeWorld,
-  Semaphore,
-} from '../adapters/index.ts'
-import { assert, isHoldfastError } from '../base/errors/index.ts'
-import { createNodeTimerWheel, type World } from '../base/world/index.ts'
-import {
-  type Database,
-  DatabaseView,
-  openDatabase,
-  outsideTransaction,
-  verifyFrameworkVersion,
-} from '../db/index.ts'
+import { connectIdle, type DatabaseOptions } from '../adapters/connect.ts'
+import { httpNetwork } from '../adapters/http/network.ts'
+import { nodeWorld } from '../adapters/node.ts'
+import { Semaphore } from '../adapters/postgres/semaphore.ts'
+import { assert } from '../base/errors/assert.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import { createNodeTimerWheel } from '../base/world/node.ts'
+import type { World } from '../base/world/world.ts'
+import type { Database } from '../db/database.ts'
+import { DatabaseView } from '../db/database-view.ts'
+import { openDatabase } from '../db/create-database.ts'
+import { outsideTransaction } from '../db/transaction-context.ts'
+import { verifyFrameworkVersion } from '../db/migrations/framework-migrations.ts'
 import { FEATURES, type OperationResults } from '../features/index.ts'
-import { registerOperations, runOperation } from '../host/admin/index.ts'
-import { featureTablesFor } from '../host/index.ts'
-import type { Service, System } from '../model/index.ts'
+import { registerOperations, runOperation } from '../host/admin/registry.ts'
+import { featureTablesFor } from '../host/feature.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
 import type { RouteContext, RunAction, Viewer } from './context.ts'
 import type { ConsoleBackend } from './handler.ts'
 import { describeFailure, RequestError } from './request-error.ts'

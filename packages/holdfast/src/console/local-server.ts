@@ -7,8 +7,9 @@
  *       this machine.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { isHoldfastError } from '../base/errors/index.ts'
-import type { Network, WireHandler } from '../base/world/index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { Network } from '../base/world/world.ts'
+import type { WireHandler } from '../base/world/network.ts'
 import type { ConsoleUser } from './context.ts'
 import { type ConsoleBackend, handleRequest, json } from './handler.ts'
 

@@ -7,24 +7,21 @@
  * Invariant: an operation runs on such a system only if it is listed here. One that compares rows with the
  * declarations would conclude that nothing is declared, and could then discard live work.
  */
-import { assert, HoldfastError } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Database, Transaction } from '../db/database.ts'
 import {
-  type Database,
   DEFAULT_SCHEMA,
   OWNED_SCHEMAS_SQL,
   readOwners,
-  type Transaction,
   URL_SCHEMA_ENTRY,
-} from '../db/index.ts'
-import {
-  type Job,
-  schedule,
-  scheduleJobName,
-  type Service,
-  type System,
-  WORKFLOW_JOB_PREFIX,
-  workerSystem,
-} from '../model/index.ts'
+} from '../db/framework-schema.ts'
+import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import { schedule } from '../model/schedules/schedule.ts'
+import { scheduleJobName } from '../model/schedules/schedule-job.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import { workerSystem } from '../model/worker.ts'
 
 const NEEDS_NO_CODE = [
   /^(?:jobs|overrides|audit)\./,

@@ -5,7 +5,7 @@
  * without its idempotency key, and a retry repeats it (docs/failures/non-atomic-commit.md). A service
  * that is declared as distributed may write to Citus tables, because it commits in two phases.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
 import { USABLE_SCHEMAS_SQL } from './framework-schema.ts'

@@ -15,7 +15,7 @@
  * Rejected alternative: a row lock for every write. Shared row locks write WAL, and a stream of
  * them can starve the seal (ADR 0060).
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import type { Statement } from './connection.ts'
 import { sqlTag } from './statement-tags.ts'
 

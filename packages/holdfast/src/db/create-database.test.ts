@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { isHoldfastError } from '../base/errors/index.ts'
-import type { Rows } from '../model/index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { Rows } from '../model/executor.ts'
 import type { Connection, ConnectionPool } from './connection.ts'
 import { openDatabase } from './create-database.ts'
 

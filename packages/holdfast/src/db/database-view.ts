@@ -4,7 +4,7 @@
 import type { Statement } from './connection.ts'
 import type { Database, StatementOptions } from './database.ts'
 import { isWrite } from './quorum/quorum-database.ts'
-import type { Rows } from '../model/index.ts'
+import type { Rows } from '../model/executor.ts'
 
 const TIMEOUT_MS_DEFAULT = 5_000
 

@@ -2,8 +2,9 @@
  * The interface through which a database whose commits span several servers is attached to the core
  * (ADR 0105). The service's declaration carries the implementation, so no other service loads it.
  */
-import type { World } from '../base/world/index.ts'
-import type { DatabaseDeclaration, Service } from '../model/index.ts'
+import type { World } from '../base/world/world.ts'
+import type { DatabaseDeclaration } from '../model/executor.ts'
+import type { Service } from '../model/service.ts'
 import type { ConnectionPool } from './connection.ts'
 import type { Database, Transaction } from './database.ts'
 

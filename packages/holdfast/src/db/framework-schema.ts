@@ -9,8 +9,9 @@
  *       the application, or a script.
  *   S2. The name is a valid identifier without quotes.
  */
-import { assert, HoldfastError } from '../base/errors/index.ts'
-import { WORKER } from '../model/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { WORKER } from '../model/worker.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
 import { markIfEmptied } from './emptied-schema.ts'

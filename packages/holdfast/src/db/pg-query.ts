@@ -1,8 +1,10 @@
 /**
  * Gives an executor the `query` method of node-postgres, for libraries that are written against that driver.
  */
-import { isError, isHoldfastError } from '../base/errors/index.ts'
-import type { PgQuery, PgResult, Rows, RowMode } from '../model/index.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { PgQuery, PgResult } from '../model/dependency.ts'
+import type { RowMode, Rows } from '../model/executor.ts'
 import { sanitizeSql } from './statement-span.ts'
 
 /** Runs one statement. */

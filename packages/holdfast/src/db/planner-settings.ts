@@ -13,7 +13,7 @@
  * Use these settings only in Holdfast's own transactions. In a caller-managed transaction they
  * would also apply to the caller's later statements and to its commit.
  */
-import type { Rows } from '../model/index.ts'
+import type { Rows } from '../model/executor.ts'
 import type { Statement } from './connection.ts'
 import type { Database, StatementOptions } from './database.ts'
 

@@ -8,7 +8,7 @@
  *   P1. A remembered schema is used only if the server confirms it. Otherwise the statement writes nothing, and is
  *       repeated after a lookup.
  */
-import type { Rows } from '../model/index.ts'
+import type { Rows } from '../model/executor.ts'
 import type { Executor } from './connection.ts'
 import {
   DEFAULT_SCHEMA,

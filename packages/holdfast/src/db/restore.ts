@@ -18,7 +18,7 @@
  *       it. The identity is not enough: a physical clone that then follows by logical replication,
  *       as in a managed blue/green deployment, keeps the identity but counts its own transactions.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { isOwnedSql } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
 import type { Database, Transaction } from './database.ts'

@@ -11,10 +11,10 @@
  *       That service cannot leave the worker's jobs behind in another schema.
  *   O4. URLs with different values of `?schema=` belong to different applications, and never share the tables.
  */
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from './database.ts'
 import { inspectUnrecorded } from './emptied-schema.ts'
-import { WORKER } from '../model/index.ts'
+import { WORKER } from '../model/worker.ts'
 import {
   DEFAULT_SCHEMA,
   FIRST_SCHEMA_SQL,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { databaseError, isServerError, isConnectionLost } from './sqlstate.ts'
 
 const driverError = (code: string, fields: object = {}): Error =>

@@ -11,13 +11,9 @@
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
-import {
-  type Code,
-  findHoldfastError,
-  HoldfastError,
-  isHoldfastError,
-} from '../base/errors/index.ts'
-import { redactServerMessage } from '../telemetry/index.ts'
+import type { Code } from '../base/errors/code.ts'
+import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { redactServerMessage } from '../telemetry/sql-errors.ts'
 import { ConnectionWaitError } from './connection-share.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum/quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'

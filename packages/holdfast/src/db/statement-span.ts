@@ -4,10 +4,11 @@
  *
  * @see https://opentelemetry.io/docs/specs/semconv/database/database-spans/
  */
-import { currentContext, isSpan, type Span } from '../telemetry/index.ts'
+import { currentContext } from '../telemetry/context.ts'
+import { isSpan, type Span } from '../telemetry/tracer.ts'
 import type { Statement } from './connection.ts'
 import { databaseError } from './sqlstate.ts'
-import { devHooks } from '../base/world/index.ts'
+import { devHooks } from '../base/world/dev-hooks.ts'
 
 /** The length at which the text of a statement, and of a whole round trip, is cut off. */
 const TEXT_CHARS_MAX = 2_000

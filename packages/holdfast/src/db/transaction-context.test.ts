@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../base/errors/index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
 const isOutsideTransactionError = (error: unknown): boolean =>

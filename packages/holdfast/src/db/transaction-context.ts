@@ -8,8 +8,8 @@
  * finishes.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { HoldfastError } from '../base/errors/index.ts'
-import { processState } from '../base/world/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { processState } from '../base/world/process-state.ts'
 
 /** One call of `insideTransaction`. */
 export interface TransactionScope {

@@ -1,10 +1,13 @@
 /**
  * The executor through which the application's code runs statements in one of Holdfast's transactions.
  */
-import type { Transaction } from '../db/index.ts'
-import type { Principal, Service, HandlerExecutor } from '../model/index.ts'
-import { confineToTenant } from './auth/index.ts'
-import type { Access, ServiceContext } from './context/index.ts'
+import type { Transaction } from '../db/database.ts'
+import type { Principal } from '../model/principal.ts'
+import type { Service } from '../model/service.ts'
+import type { HandlerExecutor } from '../model/executor.ts'
+import { confineToTenant } from './auth/tenancy.ts'
+import type { Access } from './context/handler-hooks.ts'
+import type { ServiceContext } from './context/service-context.ts'
 
 type Scope = Pick<ServiceContext, 'hooks'> & {
   readonly service: Partial<Pick<Service, 'tenancy' | 'workflows'>>

@@ -22,8 +22,9 @@
  *   U3. A canceled key stays canceled, and its retention starts again at each step.
  *   U4. A call with a different input is never changed.
  */
-import { assert } from '../base/errors/index.ts'
-import type { Statement, Transaction } from '../db/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import type { Statement } from '../db/connection.ts'
+import type { Transaction } from '../db/database.ts'
 import { isSameInput } from './fingerprint.ts'
 import { type Claim, hasLocked, idAndKind, lockKeyStatement, rowIdOf } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'

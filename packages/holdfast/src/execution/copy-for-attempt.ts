@@ -6,7 +6,7 @@
  * request.
  */
 import { types } from 'node:util'
-import { toDate } from '../base/world/index.ts'
+import { toDate } from '../base/world/timestamp.ts'
 
 /**
  * Copies plain objects, arrays, dates, maps and sets at every depth. Other class instances cannot

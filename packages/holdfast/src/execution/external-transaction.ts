@@ -22,26 +22,28 @@
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
-import { CURRENT_BUCKET, inFrameworkSchema, Producer, UNASSIGNED_BUCKET } from '../db/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import {
-  type Contract,
-  describeIssues,
-  type Emit,
-  type EmitOptions,
-  producerOf,
-  type SqlExecutor,
-  type System,
-  unchecked,
-} from '../model/index.ts'
+import { CURRENT_BUCKET, UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
+import { inFrameworkSchema } from '../db/framework-schema.ts'
+import { Producer } from '../db/producer.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Contract } from '../model/contract.ts'
+import { describeIssues } from '../model/schema.ts'
+import type { Emit, EmitOptions } from '../model/handler.ts'
+import { producerOf, type System } from '../model/system.ts'
+import type { SqlExecutor } from '../model/executor.ts'
+import { unchecked } from '../model/unchecked.ts'
 import { type CommandResponse, toStoredResponse } from './idempotent-transaction.ts'
 import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'
 import { reportUnawaitableEvents } from './receipts.ts'
-import type { LogSink, Tracer } from '../telemetry/index.ts'
-import type { World } from '../base/world/index.ts'
-import { capture } from '../model/serialization/index.ts'
-import { BacklogGauge, createEmitter, OUTBOX_CHANNEL, writeEvents } from './outbox/index.ts'
+import type { LogSink } from '../telemetry/logger.ts'
+import type { Tracer } from '../telemetry/tracer.ts'
+import type { World } from '../base/world/world.ts'
+import { capture } from '../model/serialization/serialize.ts'
+import { BacklogGauge } from './outbox/backlog.ts'
+import { createEmitter } from './outbox/emit-buffer.ts'
+import { OUTBOX_CHANNEL } from './outbox/next-due.ts'
+import { writeEvents } from './outbox/writer.ts'
 
 /**
  * Has one function for each event that the contract declares, such as `outbox.placed(executor,

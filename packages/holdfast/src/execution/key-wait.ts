@@ -9,10 +9,11 @@
  *   K1. The transactions of one key use at most one connection of an instance at a time.
  *   K2. A request waits for its key no longer than for any other lock.
  */
-import { Wakeup } from '../base/async/index.ts'
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
-import { Deadline } from '../base/time/index.ts'
-import { sleep, type World } from '../base/world/index.ts'
+import { Wakeup } from '../base/async/wakeup.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { Deadline } from '../base/time/deadline.ts'
+import { sleep } from '../base/world/wait.ts'
+import type { World } from '../base/world/world.ts'
 import { type Claim, rowIdOf } from './inbox.ts'
 
 /** The fraction of the timeout that one lock wait may use. The rest leaves time to report it. */

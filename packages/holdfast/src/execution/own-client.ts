@@ -1,18 +1,16 @@
 /**
  * Opens the transactions of the application's code, with its own SQL client if the work has one (ADR 0123).
  */
-import { withTimeout } from '../base/async/index.ts'
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
-import {
-  hasMethods,
-  isSqlClient,
-  type Transaction,
-  type TransactionOptions,
-  transactThrough,
-} from '../db/index.ts'
-import { type ClientSource, dependencyOf, listClients } from '../model/index.ts'
-import { reportError } from '../telemetry/index.ts'
-import { type ServiceContext, useOf } from './context/index.ts'
+import { withTimeout } from '../base/async/with-timeout.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { hasMethods } from '../db/sql-clients/members.ts'
+import { isSqlClient } from '../db/sql-clients/open-transaction.ts'
+import type { Transaction, TransactionOptions } from '../db/database.ts'
+import { transactThrough } from '../db/sql-clients/client-transaction.ts'
+import { type ClientSource, dependencyOf, listClients } from '../model/own-client.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import type { ServiceContext } from './context/service-context.ts'
+import { useOf } from './context/use.ts'
 
 /** The limit for a function that creates the client, which is that of a dependency, and for the test of a client. */
 const START_MS_MAX = 30_000

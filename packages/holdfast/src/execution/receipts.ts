@@ -1,12 +1,14 @@
 /**
  * Issues receipts for the events of a transaction that a read-your-writes query may wait for (ADR 0092).
  */
-import { readerSuffix, toPlaceholder } from '../db/positions/index.ts'
-import { awaitsEvents, type EventEdge, type System } from '../model/index.ts'
-import { createLogger, type LogSource } from '../telemetry/index.ts'
-import type { PendingEvent, ServiceContext } from './context/index.ts'
+import { readerSuffix, toPlaceholder } from '../db/positions/receipts.ts'
+import { awaitsEvents } from '../model/read-models.ts'
+import type { EventEdge, System } from '../model/system.ts'
+import { createLogger, type LogSource } from '../telemetry/logger.ts'
+import type { PendingEvent } from './context/pending-event.ts'
+import type { ServiceContext } from './context/service-context.ts'
 import { inboxId } from './inbox-id.ts'
-import { createEventId } from './outbox/index.ts'
+import { createEventId } from './outbox/writer.ts'
 
 /** Returns the receipts, and the events with the IDs that these name. */
 export function issueReceipts(

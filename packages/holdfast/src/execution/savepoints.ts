@@ -2,8 +2,8 @@
  * Follows the savepoints of a handler, so that a rollback to one also discards what the handler has only buffered
  * since then, such as its events.
  */
-import { sanitizeSql } from '../db/index.ts'
-import type { HandlerExecutor } from '../model/index.ts'
+import { sanitizeSql } from '../db/statement-span.ts'
+import type { HandlerExecutor } from '../model/executor.ts'
 
 /** Records the current state, and returns the function that restores it. */
 export type Mark = () => () => void

@@ -2,9 +2,11 @@
  * Reports a foreign table or a Citus table that becomes writable while the service runs. The service
  * continues, because it may never write to that table. Its next start is refused.
  */
-import { distributionOf, findNonAtomicWrites } from '../db/index.ts'
-import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
+import { distributionOf } from '../db/distribution.ts'
+import { findNonAtomicWrites } from '../db/atomic-commit.ts'
+import { BackgroundLoop } from '../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../execution/background/background-worker.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
 
 const INTERVAL_MS = 60_000
 

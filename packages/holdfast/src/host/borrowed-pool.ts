@@ -6,23 +6,16 @@
  *   P2. No state outlives a transaction, because handlers use the same connections.
  *   P3. A library's transaction is never run again. The library gets the conflict.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import {
-  currentShareClaim,
-  type Database,
-  NO_ROWS,
-  type RunStatement,
-  sanitizeSql,
-  toPgQuery,
-  type TransactionOptions,
-} from '../db/index.ts'
-import {
-  invalidDeclaration,
-  type PgPool,
-  type PgQuery,
-  type Service,
-  type SqlExecutor,
-} from '../model/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { currentShareClaim } from '../db/connection-share.ts'
+import type { Database, TransactionOptions } from '../db/database.ts'
+import { NO_ROWS } from '../db/connection.ts'
+import { type RunStatement, toPgQuery } from '../db/pg-query.ts'
+import { sanitizeSql } from '../db/statement-span.ts'
+import { invalidDeclaration } from '../model/options.ts'
+import type { PgPool, PgQuery } from '../model/dependency.ts'
+import type { Service } from '../model/service.ts'
+import type { SqlExecutor } from '../model/executor.ts'
 
 const TRANSACTION_MS = 30_000
 

@@ -4,18 +4,13 @@ import { inspect } from 'node:util'
 import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
-import {
-  configuration,
-  contract,
-  type Dependency,
-  dependency,
-  replace,
-  type Schema,
-  type Service,
-  service,
-  sql,
-  system,
-} from '../model/index.ts'
+import { configuration } from '../model/configuration.ts'
+import { contract } from '../model/contract.ts'
+import { dependency, type Dependency, replace } from '../model/dependency.ts'
+import type { Schema } from '../model/schema.ts'
+import { service, type Service } from '../model/service.ts'
+import { sql } from '../model/executor.ts'
+import { system } from '../model/system.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { borrowPool } from './borrowed-pool.ts'
 import {

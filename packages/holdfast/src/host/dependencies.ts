@@ -8,21 +8,22 @@
  *   D3. Each `create` and `close` has a timeout.
  *   D4. The error for an invalid configuration also lists all other invalid configurations.
  */
-import { type ServiceContext, throwUnlisted } from '../execution/context/index.ts'
-import { withTimeout } from '../base/async/index.ts'
-import { HoldfastError, isHoldfastError } from '../base/errors/index.ts'
-import {
-  type Dependency,
-  type DependencyContext,
-  type Environment,
-  invalidConfiguration,
-  type Replacement,
-  type PgPool,
-  type Service,
-  type System,
-  type Use,
-} from '../model/index.ts'
-import type { Timers } from '../base/world/index.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import { throwUnlisted } from '../execution/context/use.ts'
+import { withTimeout } from '../base/async/with-timeout.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import type {
+  Dependency,
+  DependencyContext,
+  Environment,
+  PgPool,
+  Replacement,
+  Use,
+} from '../model/dependency.ts'
+import { invalidConfiguration } from '../model/configuration.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import type { Timers } from '../base/world/world.ts'
 
 const CREATE_MS_MAX = 30_000
 const CLOSE_MS_MAX = 10_000

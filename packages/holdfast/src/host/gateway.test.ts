@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, query, type Schema, service, sql } from '../model/index.ts'
-import type { IncomingRequest, WireResponse } from '../base/world/index.ts'
+import { command, contract, query } from '../model/contract.ts'
+import type { Schema } from '../model/schema.ts'
+import { service } from '../model/service.ts'
+import { sql } from '../model/executor.ts'
+import type { IncomingRequest, WireResponse } from '../base/world/network.ts'
 import { createGateway } from './gateway.ts'
 import type { ServiceHost } from './host.ts'
 

@@ -9,16 +9,16 @@
  *       callers.
  *   G3. The gateway lists the routes only in development.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import {
-  type Router,
-  createErrorFormatter,
-  createRouter,
-  problemReply,
-  withCors,
-} from '../rpc/index.ts'
-import { type HttpRoute, type Service, type System, withBasePath } from '../model/index.ts'
-import type { WireHandler, WireResponse } from '../base/world/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { createRouter, type Router } from '../rpc/server/router.ts'
+import { createErrorFormatter } from '../rpc/server/http/error-format.ts'
+import { problemReply } from '../rpc/protocol/problem-details.ts'
+import { withCors } from '../rpc/server/http/cors.ts'
+import type { HttpRoute } from '../model/contract.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import { withBasePath } from '../model/http-api.ts'
+import type { WireHandler, WireResponse } from '../base/world/network.ts'
 import type { ServiceHost } from './host.ts'
 import { json } from './health.ts'
 

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 
 const JOURNAL = 'meta/_journal.json'

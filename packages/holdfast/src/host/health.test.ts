@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Database } from '../db/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
+import type { Database } from '../db/database.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { createHealth } from './health.ts'
 

@@ -15,10 +15,11 @@
  *       that health checks cannot overload the database.
  *   L2. `/readyz` writes no row.
  */
-import type { RelayHealth } from '../events/index.ts'
-import { isHoldfastError } from '../base/errors/index.ts'
-import type { Database } from '../db/index.ts'
-import type { IncomingRequest, WireResponse, World } from '../base/world/index.ts'
+import type { RelayHealth } from '../events/delivery/health.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { Database } from '../db/database.ts'
+import type { IncomingRequest, WireResponse } from '../base/world/network.ts'
+import type { World } from '../base/world/world.ts'
 
 /** The lifecycle phase of a service host. */
 export type Phase = 'starting' | 'ready' | 'draining' | 'stopped'

@@ -1,12 +1,18 @@
 /**
  * The options of `createServiceHost`.
  */
-import type { AccessMode, PublicOptions, ServiceContext } from '../execution/context/index.ts'
-import type { ConnectionPool, Migration } from '../db/index.ts'
-import type { BrokerFactory } from '../events/index.ts'
-import type { Service, System } from '../model/index.ts'
-import type { TelemetryListener } from '../telemetry/index.ts'
-import type { World } from '../base/world/index.ts'
+import type {
+  AccessMode,
+  PublicOptions,
+  ServiceContext,
+} from '../execution/context/service-context.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import type { Migration } from '../db/migrations/migration.ts'
+import type { BrokerFactory } from '../events/broker/broker.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
+import type { World } from '../base/world/world.ts'
 import type { DependencySources } from './dependencies.ts'
 import type { EtcdOptions } from './config/etcd-config.ts'
 

@@ -1,22 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../base/errors/index.ts'
-import {
-  command,
-  contract,
-  edge,
-  external,
-  service as serviceOf,
-  sql,
-  system,
-} from '../model/index.ts'
-import type { ConnectionPool } from '../db/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { command, contract } from '../model/contract.ts'
+import { edge } from '../model/edge.ts'
+import { external, system } from '../model/system.ts'
+import { service as serviceOf } from '../model/service.ts'
+import { sql } from '../model/executor.ts'
+import type { ConnectionPool } from '../db/connection.ts'
 import { pglite } from '../../../../test/support/databases.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { authorize, charge } from '../../../../test/support/payments-shop.ts'
 import { paymentsService, paymentsSystem } from '../../../../test/support/payments.ts'
 import { z } from 'zod'
-import { assembleHost } from '../adapters/index.ts'
+import { assembleHost } from '../adapters/assemble-host.ts'
 
 test('H1: no internal or public request is served before the migrations are applied', async () => {
   const service = paymentsService()

@@ -11,19 +11,24 @@
  *       releases its leases, and only then are the broker connection and the database closed. The
  *       response to an accepted request is never cut off.
  */
-import { Deadline } from '../base/time/index.ts'
+import { Deadline } from '../base/time/deadline.ts'
 import { SHUTDOWN_GRACE_MS } from './config/config.ts'
-import { assert } from '../base/errors/index.ts'
-import { createBroker, httpPush, withSendSpans } from '../events/index.ts'
-import { EVENTS_PATH, type Permits, type Server, withCors } from '../rpc/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
-import type { ServiceSnapshot } from './metrics/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { createBroker } from '../events/broker/publishing.ts'
+import { httpPush } from '../events/broker/http-push.ts'
+import { withSendSpans } from '../events/broker/traced-broker.ts'
+import { EVENTS_PATH } from '../rpc/protocol/headers.ts'
+import type { Permits } from '../rpc/client/client.ts'
+import type { Server } from '../rpc/server/server.ts'
+import { withCors } from '../rpc/server/http/cors.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import type { ServiceSnapshot } from './metrics/snapshot.ts'
 import { borrowPool } from './borrowed-pool.ts'
 import { checkReplacements, ServiceDependencies } from './dependencies.ts'
 import { createServiceServer } from './service-server.ts'
-import type { Use } from '../model/index.ts'
-import type { MigrateResult } from '../db/index.ts'
-import type { IncomingRequest, WireHandler } from '../base/world/index.ts'
+import type { Use } from '../model/dependency.ts'
+import type { MigrateResult } from '../db/migrations/migrate.ts'
+import type { IncomingRequest, WireHandler } from '../base/world/network.ts'
 import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
 import { RunningDatabase } from './database-host.ts'
@@ -33,7 +38,7 @@ import {
   openSingleDatabase,
   type ServiceDatabases,
 } from './service-databases.ts'
-import { OperatorOverrides } from '../policy/index.ts'
+import { OperatorOverrides } from '../policy/overrides.ts'
 
 export type { HostOptions } from './host-options.ts'
 

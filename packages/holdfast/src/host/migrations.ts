@@ -5,17 +5,14 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { HoldfastError } from '../base/errors/index.ts'
-import type { Service, System } from '../model/index.ts'
-import {
-  type Database,
-  distributionOf,
-  type FeatureTables,
-  type Migration,
-  type MigrationStatus,
-  migrationStatus,
-  parseMigrations,
-} from '../db/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import type { Database } from '../db/database.ts'
+import { distributionOf } from '../db/distribution.ts'
+import type { FeatureTables } from '../db/migrations/framework-migrations.ts'
+import { type Migration, parseMigrations } from '../db/migrations/migration.ts'
+import { migrationStatus, type MigrationStatus } from '../db/migrations/migrate.ts'
 import { isDrizzleFolder, orderGeneratedMigrations } from './generated-migrations.ts'
 import { readSchema, rejectRollbackScripts } from './read-schema.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'

@@ -2,9 +2,11 @@
  * The type of an operator action. The command line, the admin API and the console all run these
  * (ADR 0077).
  */
-import type { World } from '../base/world/index.ts'
-import type { Database, Operator } from '../db/index.ts'
-import type { Service, System } from '../model/index.ts'
+import type { World } from '../base/world/world.ts'
+import type { Database } from '../db/database.ts'
+import type { Operator } from '../db/audit.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
 import type { ServiceDatabases } from './service-databases.ts'
 import type { Parameters } from './parameters.ts'
 

@@ -6,10 +6,15 @@
  *       and this gives the other workers time to send theirs. It also covers a deploy that stops before it starts.
  *   N2. While a name stays orphaned, an instance logs it once in `REPEAT_MS`.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
-import { findOrphanedWork, type OrphanedWork, type OrphanSource } from '../execution/work/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { BackgroundLoop } from '../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../execution/background/background-worker.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import {
+  findOrphanedWork,
+  type OrphanedWork,
+  type OrphanSource,
+} from '../execution/work/orphans.ts'
 
 const SEARCH_MS = 30_000
 const REPEAT_MS = 600_000

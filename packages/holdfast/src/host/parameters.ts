@@ -1,8 +1,8 @@
 /**
  * Validates the JSON parameters of an admin request.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import { parseDateMs } from '../base/world/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { parseDateMs } from '../base/world/timestamp.ts'
 
 const TEXT_CHARS_MAX = 4_096
 

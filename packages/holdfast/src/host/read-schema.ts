@@ -5,8 +5,8 @@
 import { readFile, stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HoldfastError } from '../base/errors/index.ts'
-import type { Migration, MigrationFile } from '../db/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Migration, MigrationFile } from '../db/migrations/migration.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 
 /** The files that are applied: `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */

@@ -5,16 +5,13 @@
  * Holdfast's own transactions do not wait for this worker, because they run the check when they need
  * it. The application's own transactions cannot do that.
  */
-import { BackgroundLoop, type BackgroundWorker } from '../execution/background/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
-import {
-  IS_CHECK_DUE,
-  IS_UNRECORDED_SQL,
-  markIfTruncated,
-  recoverFromRestore,
-  registerWriter,
-} from '../db/index.ts'
-import { assert, HoldfastError } from '../base/errors/index.ts'
+import { BackgroundLoop } from '../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../execution/background/background-worker.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import { IS_CHECK_DUE, recoverFromRestore } from '../db/restore.ts'
+import { IS_UNRECORDED_SQL, markIfTruncated, registerWriter } from '../db/emptied-schema.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 
 const POLL_INTERVAL_MS = 4_000
 

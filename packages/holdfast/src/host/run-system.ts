@@ -17,20 +17,21 @@
  *   Y6. A process that serves no requests has no public routes. Its internal ports
  *       stay open, because its own services reach each other through them.
  */
-import type { BrokerFactory } from '../events/index.ts'
-import { type Lookup, ServiceDiscovery } from '../rpc/discovery/index.ts'
-import { servesRequests, type ServiceContext } from '../execution/context/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
-import type { ServiceSnapshot } from './metrics/index.ts'
-import { type Service, type System } from '../model/index.ts'
-import {
-  type LogSink,
-  reportError,
-  type TelemetryListener,
-  type Tracer,
-} from '../telemetry/index.ts'
-import type { ConnectionPool } from '../db/index.ts'
-import type { Address, Listener, Network, WireHandler, World } from '../base/world/index.ts'
+import type { BrokerFactory } from '../events/broker/broker.ts'
+import { type Lookup, ServiceDiscovery } from '../rpc/discovery/discovery.ts'
+import { servesRequests } from '../execution/context/role.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { ServiceSnapshot } from './metrics/snapshot.ts'
+import type { Service } from '../model/service.ts'
+import type { System } from '../model/system.ts'
+import type { LogSink } from '../telemetry/logger.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
+import type { Tracer } from '../telemetry/tracer.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import type { Address, Listener, WireHandler } from '../base/world/network.ts'
+import type { Network, World } from '../base/world/world.ts'
 import { type Config, toEnvName } from './config/config.ts'
 import { checkConfigurations, checkReplacements, type DependencySources } from './dependencies.ts'
 import { createGateway, type GatewayOptions, type UnknownRouteListener } from './gateway.ts'

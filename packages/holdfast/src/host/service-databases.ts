@@ -1,14 +1,18 @@
 /**
  * The databases of a running service: one, unless a feature spreads the service over several.
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import type { ConnectionPool, MigrateResult } from '../db/index.ts'
-import type { ServiceContext } from '../execution/context/index.ts'
-import type { CallFactory, Server } from '../rpc/index.ts'
-import type { Broker, Relay } from '../events/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { ConnectionPool } from '../db/connection.ts'
+import type { MigrateResult } from '../db/migrations/migrate.ts'
+import type { ServiceContext } from '../execution/context/service-context.ts'
+import type { CallFactory } from '../rpc/client/client.ts'
+import type { Server } from '../rpc/server/server.ts'
+import type { Broker } from '../events/broker/broker.ts'
+import type { Relay } from '../events/relay/relay.ts'
 import { createHealth, type Health, type Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
-import type { Inspector, ServiceSnapshot } from './metrics/index.ts'
+import type { Inspector } from './metrics/inspector.ts'
+import type { ServiceSnapshot } from './metrics/snapshot.ts'
 import type { OverrideWatcher } from './overrides/watcher.ts'
 
 /** One database of a running service, with its context, relay and workers. */

@@ -4,7 +4,9 @@
  * A load balancer learns that an instance is stopping only some seconds after the instance does.
  * Requests that it sends in the meantime would fail if the instance closed its port at once.
  */
-import { sleep, type Timers, type WireHandler, type WireResponse } from '../base/world/index.ts'
+import { sleep } from '../base/world/wait.ts'
+import type { Timers } from '../base/world/world.ts'
+import type { WireHandler, WireResponse } from '../base/world/network.ts'
 import { serviceContextOf, type ServiceHost } from './host.ts'
 
 /** Keeps the services of a process serving while load balancers remove it. */

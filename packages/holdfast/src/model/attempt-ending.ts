@@ -1,7 +1,7 @@
 /**
  * How the function of a job, a step or a subscription ends its attempt without succeeding or throwing.
  */
-import type { Delay } from '../base/time/index.ts'
+import type { Delay } from '../base/time/delay.ts'
 
 /** The value of `fail`, `retryAfter` or a job's `complete`. The function must return it. */
 export interface AttemptEnding {

@@ -1,8 +1,8 @@
 /**
  * An authenticator finds a credential in a public request and converts it to a principal.
  */
-import type { HoldfastError } from '../base/errors/index.ts'
-import type { World } from '../base/world/index.ts'
+import type { HoldfastError } from '../base/errors/error.ts'
+import type { World } from '../base/world/world.ts'
 import type { Environment, Use } from './dependency.ts'
 import type { SqlExecutor } from './executor.ts'
 

@@ -2,7 +2,7 @@
  * A client is a program that calls services but is not a service itself, such as a script, an
  * admin tool or a web server that uses `createClient`.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import type { Edge } from './edge.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions } from './options.ts'

@@ -6,7 +6,7 @@
  *       itself a compensation.
  *   C4. A command has at most one compensation.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 
 /** The result of `compensation`. `contract` turns it into a command. */
 export interface Compensation<Name extends string = string> {

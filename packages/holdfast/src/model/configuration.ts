@@ -4,7 +4,8 @@
  * Invariant: an error names variables but never contains a value. It therefore omits the schema's
  * messages and exceptions, in which several libraries quote the value that they received.
  */
-import { escapeText, HoldfastError } from '../base/errors/index.ts'
+import { escapeText } from '../base/errors/escape.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { type Dependency, dependency, type Environment } from './dependency.ts'
 import { describeExpected } from './expected-value.ts'
 import { deepFreeze } from './freeze.ts'

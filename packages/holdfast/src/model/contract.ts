@@ -11,8 +11,8 @@
  *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
  *       URLs, table rows and metrics.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { type Compensation, type CompensationRules, findCompensated } from './compensation.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import {

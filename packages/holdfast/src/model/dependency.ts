@@ -5,7 +5,7 @@
  * A declaration only describes how to create the object. Each running service creates its own, so
  * tests and the simulator can replace it, and it does not survive a simulated crash.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 
 /** Environment variables by name. */

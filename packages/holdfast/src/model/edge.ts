@@ -12,7 +12,7 @@
  *   G4. An edge has only the operations that `only` lists, in its type and in its value. The
  *       list is required unless the contract has just one operation.
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 import type { HandlerOutput, Command, Contract, HandlerInput, OfKind, Query } from './contract.ts'
 import type { Criticality } from './criticality.ts'
 import { deepFreeze } from './freeze.ts'

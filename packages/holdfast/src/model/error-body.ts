@@ -1,7 +1,7 @@
 /**
  * Declares the body that a system's public routes send for an error (ADR 0091).
  */
-import type { Effect } from '../base/errors/index.ts'
+import type { Effect } from '../base/errors/code.ts'
 import { invalidDeclaration } from './options.ts'
 import type { InputOf, Schema } from './schema.ts'
 

@@ -1,8 +1,8 @@
 /**
  * The consistency levels that a query can declare (`docs/build/consistency.md`).
  */
-import { HoldfastError } from '../base/errors/index.ts'
-import { type Duration, durationMs } from '../base/time/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
 
 /**
  * How up to date a query's response must be.

@@ -9,7 +9,7 @@
  *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
 import type { AttemptEnding } from './attempt-ending.ts'
-import type { Delay } from '../base/time/index.ts'
+import type { Delay } from '../base/time/delay.ts'
 import type {
   HandlerOutput,
   CallerOutput,

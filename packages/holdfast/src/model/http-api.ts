@@ -1,7 +1,7 @@
 /**
  * The settings that all public routes of a system share: the base path, CORS and the form of errors.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
 import type { ErrorBody } from './error-body.ts'
 import { HTTP_TOKEN } from './http-route.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'

@@ -1,7 +1,7 @@
 /**
  * The type of `response`, with which a handler adds headers and cookies to a public response.
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 
 /**
  * Sets headers and cookies for clients of the public route. They are sent with the output or the

@@ -4,7 +4,7 @@
  * Headers and cookies become fields of the input, so one schema validates the whole request and
  * internal callers can pass the same values (ADR 0046).
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
 import type { ErrorStatus } from './error-status.ts'
 import { EXTERNAL_ROUTE_OPTIONS, type ExternalRouteOptions } from './external-route.ts'
 import { describeUnknownOption } from './options.ts'

@@ -1,7 +1,7 @@
 /**
  * Fixed limits and defaults that the runtime enforces and the map uses in its analysis.
  */
-import { exponentialBackoffMs } from '../base/async/index.ts'
+import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 
 /** The deadline of a request that does not specify one, in milliseconds. */
 export const DEADLINE_MS_DEFAULT = 5_000

@@ -4,7 +4,7 @@
  *
  * Source: "The Site Reliability Workbook", chapter 2.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
 import type { Contract } from './contract.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 

@@ -1,20 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { isHoldfastError } from '../base/errors/index.ts'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  external,
-  query,
-  service,
-  sql,
-  subscribe,
-  subscribeBatch,
-  system,
-} from './index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import { command, contract, event, query } from './contract.ts'
+import { edge } from './edge.ts'
+import { external, system } from './system.ts'
+import { service } from './service.ts'
+import { sql } from './executor.ts'
+import { subscribe } from './subscription.ts'
+import { subscribeBatch } from './batch-subscription.ts'
 
 const Empty = z.object({})
 const shop = contract('shop', { sold: event({ payload: Empty }) })

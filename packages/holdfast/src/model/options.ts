@@ -2,8 +2,8 @@
  * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled
  * option would otherwise be ignored.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 
 /**
  * Describes the first property of `options` that is not in `valid`, or returns `undefined` if there

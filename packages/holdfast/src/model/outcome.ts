@@ -2,7 +2,7 @@
  * The four outcomes of a call. Success and failure are not enough, because a caller needs to know
  * whether a failed call took effect.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import type { CallerOutput, RefusalOf } from './contract.ts'
 
 /**

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { toDate } from '../base/world/index.ts'
+import { toDate } from '../base/world/timestamp.ts'
 import { type CursorKey, decodeCursor, readPage } from './pagination.ts'
 
 function pageOf(keys: readonly CursorKey[], limit = 1) {

@@ -14,8 +14,8 @@
  * The defaults follow Linkerd, Finagle and Envoy where those agree. The module headers in `policy/`
  * give the reason for each.
  */
-import { type Duration, durationMs } from '../base/time/index.ts'
-import { HoldfastError } from '../base/errors/index.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import type { Command, Query } from './contract.ts'
 import { CRITICALITIES, type Criticality } from './criticality.ts'
 import { assertKnownOptions } from './options.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { durationMs } from '../base/time/index.ts'
+import { durationMs } from '../base/time/duration.ts'
 import { edge } from './edge.ts'
 import { payments } from '../../../../test/support/payments.ts'
 import { findCallerLocation } from './source-location.ts'

@@ -1,7 +1,7 @@
 /**
  * Presets: named sets of default options for common kinds of edge. Explicit options override them.
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 import type { Criticality } from './criticality.ts'
 
 /** The values that a preset sets. All other options keep their defaults. */

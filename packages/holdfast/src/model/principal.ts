@@ -2,7 +2,7 @@
  * A principal is the end user that a request, event or workflow acts for. A contract declares its
  * schema (ADR 0044).
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import { assertOneOf, invalidDeclaration } from './options.ts'
 import type { OutputOf, Schema } from './schema.ts'
 

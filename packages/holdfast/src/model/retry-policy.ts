@@ -1,7 +1,7 @@
 /**
  * The limits of durable retries, which all kinds of work share.
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 import { assertKnownOptions, assertPositiveInteger, optionMs } from './options.ts'
 
 /** A `retry` option with the defaults applied. */

@@ -6,7 +6,7 @@
  *
  * @see https://standardschema.dev
  */
-import { escapeText } from '../base/errors/index.ts'
+import { escapeText } from '../base/errors/escape.ts'
 
 /** One validation problem and its path in the value. */
 export interface Issue {

@@ -7,7 +7,7 @@
  * Invariants (S1 is in `handler.ts`):
  *   S2. Each command and query of the contract has exactly one handler.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import {
   type AuthenticationOptions,
   type AuthorizeOption,

@@ -5,7 +5,7 @@
  * validated when it is declared, so that a missing dependency is reported at startup and not on the
  * first request.
  */
-import { HoldfastError } from '../base/errors/index.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 import type { ContentMode } from './broker-guarantees.ts'
 import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'

@@ -1,7 +1,7 @@
 /**
  * The options of work that runs on the queue (`docs/build/work-queue.md`).
  */
-import type { Duration } from '../base/time/index.ts'
+import type { Duration } from '../base/time/duration.ts'
 import {
   assertCount,
   assertKnownOptions,

@@ -29,8 +29,8 @@
  * Rejected alternatives: a retry layer around a hedge layer; and retrying only at the outermost
  * hop, which has the same success rate but repeats the work of every intermediate hop.
  */
-import { assert } from '../base/errors/index.ts'
-import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_ATTEMPT_RATIO } from '../model/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_ATTEMPT_RATIO } from '../model/limits.ts'
 import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 import type { RetryBudget } from './retry-budget.ts'
 import type { RandomSource } from './jitter.ts'

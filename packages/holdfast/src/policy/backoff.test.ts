@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { BACKOFF_BASE_MS, BACKOFF_CAP_MS } from '../model/index.ts'
+import { BACKOFF_BASE_MS, BACKOFF_CAP_MS } from '../model/limits.ts'
 import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 
 const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })

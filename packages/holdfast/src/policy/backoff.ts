@@ -10,7 +10,7 @@
  *
  * Source: AWS Architecture Blog, "Exponential Backoff and Jitter" (2015).
  */
-import { backoffMsMax } from '../model/index.ts'
+import { backoffMsMax } from '../model/limits.ts'
 
 /**
  * Returns the delay in ms before retry number `retry` (starting at 1), given a random `roll` in [0,

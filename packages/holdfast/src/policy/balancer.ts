@@ -36,7 +36,7 @@
  * within a second instead of 99.9%); and least pending calls alone (a replica that fails fast
  * attracts 16% of the traffic instead of 10%).
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import type { RandomSource } from './jitter.ts'
 
 /** Options for `LoadBalancer`. */

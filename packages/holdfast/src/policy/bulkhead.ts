@@ -21,7 +21,7 @@
  *
  * Rejected alternative: evicting the oldest waiter for a new one. Its wait is already bounded.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** Options for `Bulkhead`. */
 export interface BulkheadOptions {

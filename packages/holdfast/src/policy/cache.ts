@@ -28,7 +28,7 @@
  * Rejected alternatives: caching failures (opossum replays one rejection for ten seconds); and
  * letting the first caller's signal abort all waiters (undici's deduplicate interceptor).
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 
 /** Options for `ResponseCache`. Both stale periods start when an entry stops being fresh. */

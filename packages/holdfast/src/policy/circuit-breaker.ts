@@ -31,9 +31,9 @@
  * having no minimum call count (opossum opens on the first failure); and queueing calls behind the
  * probe.
  */
-import { assert } from '../base/errors/index.ts'
-import { BREAKER_WINDOW_MS } from '../model/index.ts'
-import { exponentialBackoffMs } from '../base/async/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import { BREAKER_WINDOW_MS } from '../model/limits.ts'
+import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 import { SlidingWindow } from './sliding-window.ts'
 

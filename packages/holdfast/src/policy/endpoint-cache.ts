@@ -22,7 +22,7 @@
  * Rejected alternative: relying on the TTL alone (undici's DNS interceptor), which refreshes too
  * rarely during failures.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 
 /** Options for `EndpointCache`. All values are in ms. */

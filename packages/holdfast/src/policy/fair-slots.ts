@@ -10,7 +10,7 @@
  * as trusted would share one limit, and a few addresses could still fill all slots and lock out
  * every new client.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** Slots for items such as connections or uploads, grouped by client. */
 export class FairSlots<Item> {

@@ -5,7 +5,7 @@
  * Source: FNV-1a followed by the MurmurHash3 finalizer. Without the finalizer, strings that differ
  * only in their last character have similar hashes.
  */
-import { fnv1aString } from '../base/world/index.ts'
+import { fnv1aString } from '../base/world/fnv.ts'
 
 /** Hashes a string to an unsigned 32-bit integer. Each `seed` gives different results. */
 export function hash32(text: string, seed = 0): number {

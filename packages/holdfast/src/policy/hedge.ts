@@ -26,7 +26,7 @@
  * Rejected alternatives: supporting only a fixed delay, which quickly becomes outdated; and a
  * minimum number of hedges per second.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import { type LatencySample, LatencyHistogram } from './latency-histogram.ts'
 
 /** Options that determine when a hedge is sent, and how often. */

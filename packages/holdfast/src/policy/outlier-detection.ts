@@ -29,7 +29,7 @@
  * Rejected alternative: deviation from the mean success rate. It needs five endpoints with a
  * hundred calls each, which most systems do not have.
  */
-import { exponentialBackoffMs } from '../base/async/index.ts'
+import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { type RandomSource, jitter } from './jitter.ts'
 import { SlidingWindow } from './sliding-window.ts'
 

@@ -8,7 +8,7 @@
  *   V4. A trace that a rate has admitted can borrow further starts, which later work repays. The average
  *       rate holds, and work that needs several calls can finish under a rate that is below their number.
  */
-import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/index.ts'
+import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { RateLimiter } from './rate-limit.ts'
 
 /** What an override restricts. Each limit applies to each instance separately. */

@@ -19,7 +19,7 @@
  * Rejected alternatives: fixed windows, which admit twice the quota at a boundary (199 requests in
  * 63 ms at a limit of 100); and queueing excess requests, which hides the limit and costs memory.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** Options for `RateLimiter`. */
 export interface RateLimitOptions {

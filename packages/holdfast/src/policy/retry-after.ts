@@ -19,7 +19,7 @@
  * Rejected alternative: adaptive throttling based on the rejection rate (Google SRE book), which
  * estimates what this callee has stated explicitly.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 import { jitterRetryAfterMs } from './backoff.ts'
 import type { RandomSource } from './jitter.ts'
 

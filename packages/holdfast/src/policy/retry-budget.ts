@@ -25,7 +25,7 @@
  * Rejected alternatives: a fraction of the calls in flight (Envoy), because that number shrinks
  * while calls fail; and a refund when a retry succeeds (AWS), because it rewards retrying.
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** Options for `RetryBudget`. */
 export interface RetryBudgetOptions {

@@ -16,7 +16,7 @@
  * windows that advance only with calls (cockatiel opened a circuit because of failures that were an
  * hour old).
  */
-import { assert } from '../base/errors/index.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** The dimensions of a sliding window, which spans `slices` · `sliceMs` ms. */
 export interface SlidingWindowOptions {

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge, type Service } from '../model/index.ts'
+import { edge } from '../model/edge.ts'
+import type { Service } from '../model/service.ts'
 import { payments } from '../../../../test/support/payments.ts'
 import { explain, explainServer } from './explain.ts'
 import { clientStages } from './client/client-pipeline.ts'

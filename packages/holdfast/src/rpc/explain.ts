@@ -5,12 +5,9 @@
  * The values come from the policy that is enforced, and the stages come from the lists that are
  * executed, so an explanation cannot be out of date.
  */
-import {
-  type EdgeOperation,
-  firstAttemptLimitMs,
-  type PolicySource,
-  type Service,
-} from '../model/index.ts'
+import type { EdgeOperation } from '../model/edge.ts'
+import { firstAttemptLimitMs, type PolicySource } from '../model/policy.ts'
+import type { Service } from '../model/service.ts'
 import { serverStages } from './server/server-pipeline.ts'
 import { clientStages } from './client/client-pipeline.ts'
 import { readPath } from './client/classify-http-error.ts'

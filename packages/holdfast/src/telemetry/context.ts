@@ -6,10 +6,12 @@
  * statement that runs in the wrong transaction is visible in the code (ADR 0016).
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import { assert } from '../base/errors/index.ts'
-import type { Deadline } from '../base/time/index.ts'
-import type { Criticality, LeaderLease, Principal } from '../model/index.ts'
-import type { WorkflowAttempt } from '../base/world/index.ts'
+import { assert } from '../base/errors/assert.ts'
+import type { Deadline } from '../base/time/deadline.ts'
+import type { Criticality } from '../model/criticality.ts'
+import type { LeaderLease } from '../model/leaders/leader.ts'
+import type { Principal } from '../model/principal.ts'
+import type { WorkflowAttempt } from '../base/world/network.ts'
 import type { Trace } from './trace-context.ts'
 
 /** Describes the public client or event subscription that started the current operation. */

@@ -5,9 +5,9 @@
  * kind of line is therefore limited per second, and the next line says how many were left out. A failure
  * that repeats in a polling loop is logged once per minute, and the outer layers of a failure only as `info`.
  */
-import { isError } from '../base/errors/index.ts'
-import { isOverrideText } from '../policy/index.ts'
-import type { Clock } from '../base/world/index.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { isOverrideText } from '../policy/overrides.ts'
+import type { Clock } from '../base/world/world.ts'
 import { currentContext } from './context.ts'
 import type { JobChange, WorkflowChange, TelemetryEvent, TelemetryListener } from './events.ts'
 import { createFailureTracker, type FailureTracker, remember } from './failure-tracker.ts'

@@ -4,8 +4,8 @@
  *
  * A telemetry event contains names, numbers and IDs, but never an input, a response or a secret.
  */
-import type { Code } from '../base/errors/index.ts'
-import type { ConsistencyLevel } from '../model/index.ts'
+import type { Code } from '../base/errors/code.ts'
+import type { ConsistencyLevel } from '../model/freshness.ts'
 
 /** Lists the four possible outcomes of a call or a delivery. */
 export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'

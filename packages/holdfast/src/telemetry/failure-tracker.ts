@@ -2,7 +2,7 @@
  * Recognizes the events that report a failure which this process has already logged. Each layer that a
  * failure passes reports it, because metrics and tests need all of those events.
  */
-import { isHoldfastError } from '../base/errors/index.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import { currentContext } from './context.ts'
 import type { TelemetryEvent } from './events.ts'
 

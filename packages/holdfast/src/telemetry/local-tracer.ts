@@ -1,7 +1,8 @@
 /**
  * The tracer that needs no SDK: it samples by trace ID and passes finished spans to a listener.
  */
-import { type Clock, type Random, randomHex } from '../base/world/index.ts'
+import type { Clock, Random } from '../base/world/world.ts'
+import { randomHex } from '../base/world/random.ts'
 import type { SpanAttributes, SpanListener } from './span.ts'
 import { isSampled, isUndecided, type Trace, type TraceBaggage } from './trace-context.ts'
 import { isSpan, type Span, type SpanDetails, type Tracer } from './tracer.ts'

@@ -1,8 +1,8 @@
 /**
  * The `log` that handlers receive. It adds the operation's context to each line and redacts it.
  */
-import type { Logger } from '../model/index.ts'
-import type { Clock } from '../base/world/index.ts'
+import type { Logger } from '../model/logger.ts'
+import type { Clock } from '../base/world/world.ts'
 import { currentContext, type OperationContext } from './context.ts'
 import type { LogLevel, LogListener, LogRecord } from './log.ts'
 import { redactFields, redactText } from './redact.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { toDate } from '../base/world/index.ts'
+import { toDate } from '../base/world/timestamp.ts'
 import { redactFields, redactText } from './redact.ts'
 
 test('secrets and payloads are redacted at any depth, and similar names are kept', () => {

@@ -9,7 +9,8 @@
  *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
  *       input is.
  */
-import { isError, isHoldfastError } from '../base/errors/index.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import { describeSqlError } from './sql-errors.ts'
 
 const REDACTED = '[redacted]'

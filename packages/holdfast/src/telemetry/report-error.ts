@@ -1,7 +1,8 @@
 /**
  * Reports an error that no caller receives, as an `error` event.
  */
-import { type Code, isHoldfastError } from '../base/errors/index.ts'
+import type { Code } from '../base/errors/code.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import type { ErrorEvent, FailedWork, TelemetryListener } from './events.ts'
 
 /** The service in which an error has occurred. A `ServiceContext` is one. */

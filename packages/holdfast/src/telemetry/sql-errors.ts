@@ -10,7 +10,7 @@
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
-import { isError } from '../base/errors/index.ts'
+import { isError } from '../base/errors/is-error.ts'
 
 /** What PostgreSQL has reported, as far as the client has kept it. */
 interface ServerError {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeRandom } from '../base/world/index.ts'
+import { nodeRandom } from '../base/world/node.ts'
 import {
   childTrace,
   formatTraceparent,

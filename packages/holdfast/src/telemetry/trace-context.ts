@@ -4,7 +4,8 @@
  *
  * @see https://www.w3.org/TR/trace-context/ version 00, and https://www.w3.org/TR/baggage/
  */
-import { type Random, randomHex } from '../base/world/index.ts'
+import type { Random } from '../base/world/world.ts'
+import { randomHex } from '../base/world/random.ts'
 import { parseTracestate } from './tracestate.ts'
 
 /** Identifies a span within a trace. Both IDs are lowercase hexadecimal. */

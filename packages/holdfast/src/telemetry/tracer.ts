@@ -8,7 +8,8 @@
  *       chain. A simulation therefore has the same outcome with and without it.
  *   T3. No method of a tracer or a span throws.
  */
-import { isError, isHoldfastError } from '../base/errors/index.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import type { SpanAttributes, SpanKind, SpanLink } from './span.ts'
 import type { Trace } from './trace-context.ts'
 

@@ -13,19 +13,19 @@ import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import pg from 'pg'
-import { postgresOptionsOf } from '../../../../packages/holdfast/src/adapters/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import { readConfig } from '../../../../packages/holdfast/src/host/index.ts'
+import { postgresOptionsOf } from '../../../../packages/holdfast/src/adapters/node.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { readConfig } from '../../../../packages/holdfast/src/host/config/config.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { ordersService, place, shop, startShop, waitForOrder } from '../../../support/shop/shop.ts'
-import { toExecutor } from '../../../../packages/holdfast/src/db/index.ts'
+import { toExecutor } from '../../../../packages/holdfast/src/db/sql-clients/executor.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 

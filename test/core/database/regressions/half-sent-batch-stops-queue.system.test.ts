@@ -8,8 +8,9 @@ import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
-import { type Database, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'

@@ -5,11 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import {
-  type ConnectionPool,
-  type Database,
-  migrate,
-} from '../../../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../../../packages/holdfast/src/db/connection.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { engines, freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { connect } from '../../../support/leaders/rig.ts'

@@ -6,20 +6,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { campaign, fence, connect } from 'holdfast/node'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { readMigrations } from '../../../../packages/holdfast/src/host/index.ts'
+import { readMigrations } from '../../../../packages/holdfast/src/host/migrations.ts'
 import { Client, Pool } from 'pg'
-import {
-  claimSchema,
-  inspectPrivileges,
-  migrate,
-  openDatabase,
-} from '../../../../packages/holdfast/src/db/index.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/model/index.ts'
+import { claimSchema } from '../../../../packages/holdfast/src/db/schema-owner.ts'
+import { inspectPrivileges } from '../../../../packages/holdfast/src/db/migrations/privileges.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import type { LeaderLease } from '../../../../packages/holdfast/src/model/leaders/leader.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
@@ -35,7 +33,7 @@ import {
 } from '../../../support/shop/shop.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { holdfast } from '../../../support/holdfast.ts'
-import { toExecutor } from '../../../../packages/holdfast/src/db/index.ts'
+import { toExecutor } from '../../../../packages/holdfast/src/db/sql-clients/executor.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 

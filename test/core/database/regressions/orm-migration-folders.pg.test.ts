@@ -10,11 +10,11 @@ import { drizzle } from 'drizzle-orm/pg-proxy'
 import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
 import { serve } from 'holdfast/node'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
 import {
-  type Database,
   migrate,
   migrationStatus,
-} from '../../../../packages/holdfast/src/db/index.ts'
+} from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { engines, postgres } from '../../../support/databases.ts'
 import {
   column,

@@ -12,9 +12,9 @@ import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import { describeError } from '../../../../packages/holdfast/src/execution/background/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { describeError } from '../../../../packages/holdfast/src/execution/background/stored-values.ts'
 import { redactFields } from '../../../../packages/holdfast/src/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 

@@ -7,15 +7,15 @@ import { test } from 'node:test'
 import { campaign, fence } from 'holdfast/node'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { Client } from 'pg'
-import { detectPoolerMode } from '../../../../packages/holdfast/src/adapters/index.ts'
-import { confineToTenant } from '../../../../packages/holdfast/src/execution/auth/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/model/index.ts'
+import { detectPoolerMode } from '../../../../packages/holdfast/src/adapters/postgres/pooler-mode.ts'
+import { confineToTenant } from '../../../../packages/holdfast/src/execution/auth/tenancy.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import type { LeaderLease } from '../../../../packages/holdfast/src/model/leaders/leader.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

@@ -7,28 +7,22 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import {
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../../../packages/holdfast/src/adapters/index.ts'
-import { runOnce } from '../../../../packages/holdfast/src/execution/index.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
+import { runOnce } from '../../../../packages/holdfast/src/execution/external-transaction.ts'
 import { createServiceServer } from '../../../../packages/holdfast/src/host/service-server.ts'
-import { isHoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
-import {
-  withPrepare,
-  command,
-  compensation,
-  contract,
-  event,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  subscribe,
-  subscribeBatch,
-} from '../../../../packages/holdfast/src/model/index.ts'
-import { migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { isHoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/model/handler.ts'
+import { command, contract, event } from '../../../../packages/holdfast/src/model/contract.ts'
+import { compensation } from '../../../../packages/holdfast/src/model/compensation.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { sql, type SqlExecutor } from '../../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../../packages/holdfast/src/model/subscription.ts'
+import { subscribeBatch } from '../../../../packages/holdfast/src/model/batch-subscription.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,

@@ -10,11 +10,8 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import {
-  migrate,
-  repairRestore,
-  restoreStatus,
-} from '../../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { repairRestore, restoreStatus } from '../../../../packages/holdfast/src/db/restore.ts'
 import { findServer, postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'

@@ -6,22 +6,17 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import {
-  connectPostgres,
-  httpNetwork,
-  nodeWorld,
-} from '../../../../packages/holdfast/src/adapters/index.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
 import { createServiceServer } from '../../../../packages/holdfast/src/host/service-server.ts'
-import {
-  command,
-  contract,
-  event,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../../../packages/holdfast/src/model/index.ts'
-import { migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { command, contract, event } from '../../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { sql } from '../../../../packages/holdfast/src/model/executor.ts'
+import { system } from '../../../../packages/holdfast/src/model/system.ts'
+import { subscribe } from '../../../../packages/holdfast/src/model/subscription.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,

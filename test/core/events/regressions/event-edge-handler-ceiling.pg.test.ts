@@ -5,27 +5,28 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
+import type { Network } from '../../../../packages/holdfast/src/base/world/world.ts'
 import {
-  type Network,
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import { httpPush } from '../../../../packages/holdfast/src/events/broker/http-push.ts'
-import { createQueuedBroker, createRelay } from '../../../../packages/holdfast/src/events/index.ts'
+import { createQueuedBroker } from '../../../../packages/holdfast/src/events/broker/queued-broker.ts'
+import { createRelay } from '../../../../packages/holdfast/src/events/relay/relay.ts'
 import { createServiceServer } from '../../../../packages/holdfast/src/host/service-server.ts'
+import { contract } from '../../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import type { SqlExecutor } from '../../../../packages/holdfast/src/model/executor.ts'
 import {
-  contract,
-  service,
-  type SqlExecutor,
   subscribe,
-  subscribeBatch,
   type Subscription,
-  system,
-  withPrepare,
-} from '../../../../packages/holdfast/src/model/index.ts'
+} from '../../../../packages/holdfast/src/model/subscription.ts'
+import { subscribeBatch } from '../../../../packages/holdfast/src/model/batch-subscription.ts'
+import { system } from '../../../../packages/holdfast/src/model/system.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/model/handler.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import {
   clear,

@@ -20,7 +20,7 @@ import {
 } from 'holdfast'
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
-import { createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { api, apiEdge, externalService, respond } from '../../../support/external-service.ts'

@@ -9,7 +9,10 @@ import { connect } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { contract, edge, query } from 'holdfast'
-import { type ClientOptions, createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
+import {
+  type ClientOptions,
+  createClient,
+} from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
 import { z } from 'zod'

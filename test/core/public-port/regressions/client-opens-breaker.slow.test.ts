@@ -5,22 +5,25 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { z } from 'zod'
-import { createClient, EVENTS_PATH } from '../../../../packages/holdfast/src/rpc/index.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
+import { createClient } from '../../../../packages/holdfast/src/rpc/client/client.ts'
+import { EVENTS_PATH } from '../../../../packages/holdfast/src/rpc/protocol/headers.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
 import {
+  type PrepareContext,
   withPrepare,
+} from '../../../../packages/holdfast/src/model/handler.ts'
+import {
   command,
   contract,
-  edge,
   event,
-  external,
-  type PrepareContext,
   query,
-  service,
-  subscribe,
-} from '../../../../packages/holdfast/src/model/index.ts'
+} from '../../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../../packages/holdfast/src/model/edge.ts'
+import { external } from '../../../../packages/holdfast/src/model/system.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { subscribe } from '../../../../packages/holdfast/src/model/subscription.ts'
 import { EVENT_MEDIA_TYPE } from '../../../../packages/holdfast/src/events/envelope/envelope.ts'
-import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
+import { sleep } from '../../../../packages/holdfast/src/base/world/wait.ts'
 import {
   manualDatabase,
   noDatabase,

@@ -10,7 +10,7 @@ import { contract, query, service, system } from 'holdfast'
 import { fetchHandler } from 'holdfast/node'
 import { z } from 'zod'
 import { generateClient } from '../../../../packages/dev/src/codegen/index.ts'
-import { withCors } from '../../../../packages/holdfast/src/rpc/index.ts'
+import { withCors } from '../../../../packages/holdfast/src/rpc/server/http/cors.ts'
 import { noDatabase, startServices } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
 

@@ -7,13 +7,10 @@ import { createServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { z } from 'zod'
-import {
-  withPrepare,
-  contract,
-  query,
-  service,
-} from '../../../../packages/holdfast/src/model/index.ts'
-import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/model/handler.ts'
+import { contract, query } from '../../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { sleep } from '../../../../packages/holdfast/src/base/world/wait.ts'
 import { shareConnections } from '../../../../packages/holdfast/src/adapters/http/server.ts'
 import { noDatabase, startServices, type TestRequest } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'

@@ -9,19 +9,16 @@ import express from 'express'
 import { z } from 'zod'
 import {
   fetchHandler,
-  httpNetwork,
   nodeListener,
-} from '../../../../packages/holdfast/src/adapters/index.ts'
-import type { PublicOptions } from '../../../../packages/holdfast/src/execution/context/index.ts'
-import { readConfig, runSystem } from '../../../../packages/holdfast/src/host/index.ts'
-import {
-  command,
-  contract,
-  query,
-  service,
-  system,
-} from '../../../../packages/holdfast/src/model/index.ts'
-import type { WireHandler } from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/adapters/http/mount.ts'
+import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
+import type { PublicOptions } from '../../../../packages/holdfast/src/execution/context/service-context.ts'
+import { readConfig } from '../../../../packages/holdfast/src/host/config/config.ts'
+import { runSystem } from '../../../../packages/holdfast/src/host/run-system.ts'
+import { command, contract, query } from '../../../../packages/holdfast/src/model/contract.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { system } from '../../../../packages/holdfast/src/model/system.ts'
+import type { WireHandler } from '../../../../packages/holdfast/src/base/world/network.ts'
 import { pglite } from '../../../support/databases.ts'
 import {
   manualDatabase,
@@ -31,7 +28,7 @@ import {
   type TestRequest,
 } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
 
 const vouchers = contract('vouchers', {
   issue: command({

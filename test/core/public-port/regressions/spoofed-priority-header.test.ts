@@ -4,15 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import type { PublicOptions } from '../../../../packages/holdfast/src/execution/context/index.ts'
-import {
-  withPrepare,
-  contract,
-  edge,
-  query,
-  service,
-} from '../../../../packages/holdfast/src/model/index.ts'
-import { currentContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import type { PublicOptions } from '../../../../packages/holdfast/src/execution/context/service-context.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/model/handler.ts'
+import { contract, query } from '../../../../packages/holdfast/src/model/contract.ts'
+import { edge } from '../../../../packages/holdfast/src/model/edge.ts'
+import { service } from '../../../../packages/holdfast/src/model/service.ts'
+import { currentContext } from '../../../../packages/holdfast/src/telemetry/context.ts'
 import { noDatabase, startServices } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
 

@@ -9,7 +9,7 @@ import { type } from 'arktype'
 import { command, contract, edge, event, query, service, system, subscribe } from 'holdfast'
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
-import { createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import {

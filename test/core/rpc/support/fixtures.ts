@@ -1,14 +1,16 @@
 /**
  * Edges, upstream handlers and callers that the defect tests share.
  */
-import { createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
+import {
+  createClient,
+  createEdgeRuntime,
+} from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import type { Duration } from 'holdfast'
-import type { BaseEdgeOptions } from '../../../../packages/holdfast/src/model/edge.ts'
-import type { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
-import { type Call, edge } from '../../../../packages/holdfast/src/model/index.ts'
-import type { WireHandler } from '../../../../packages/holdfast/src/base/world/index.ts'
+import { type BaseEdgeOptions, edge } from '../../../../packages/holdfast/src/model/edge.ts'
+import type { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
+import type { Call } from '../../../../packages/holdfast/src/model/handler.ts'
+import type { WireHandler } from '../../../../packages/holdfast/src/base/world/network.ts'
 import type { Caller, CallResult } from '../../../../packages/holdfast/src/rpc/client/types.ts'
-import { createEdgeRuntime } from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import { startCall } from '../../../../packages/holdfast/src/rpc/client/call-stages.ts'
 import { Upstream } from '../../../../packages/holdfast/src/rpc/client/upstream.ts'
 import { compileClientPipeline } from '../../../../packages/holdfast/src/rpc/client/client-pipeline.ts'

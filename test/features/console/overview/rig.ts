@@ -7,7 +7,7 @@ import type {
   ErrorGroup,
   GroupRepair,
 } from '../../../../packages/holdfast/src/console/api/overview.ts'
-import type { WorkRoutes } from '../../../../packages/holdfast/src/console/index.ts'
+import type { WorkRoutes } from '../../../../packages/holdfast/src/console/route-table.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 

@@ -3,10 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HandlerExecutor } from 'holdfast'
 import { type Projection, projection } from 'holdfast/event-sourcing'
-import {
-  Projector,
-  retryProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+import { Projector } from '../../../../packages/holdfast/src/features/event-sourcing/projections/projector.ts'
+import { retryProjection } from '../../../../packages/holdfast/src/features/event-sourcing/projections/operations.ts'
 import { account, release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 

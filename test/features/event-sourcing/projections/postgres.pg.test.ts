@@ -11,12 +11,12 @@ import { contract, event, isHoldfastError, service, system } from 'holdfast'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
+import { createProjectionReader } from '../../../../packages/holdfast/src/features/event-sourcing/projections/reader.ts'
+import { Projector } from '../../../../packages/holdfast/src/features/event-sourcing/projections/projector.ts'
 import {
-  createProjectionReader,
-  Projector,
   rebuildProjection,
   retryProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
+} from '../../../../packages/holdfast/src/features/event-sourcing/projections/operations.ts'
 import { postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'

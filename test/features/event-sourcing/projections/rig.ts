@@ -5,23 +5,23 @@ import assert from 'node:assert/strict'
 import type { Principal, SqlExecutor, System, TransactionContext } from 'holdfast'
 import type { Projection } from 'holdfast/event-sourcing'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/index.ts'
-import { type Database, migrate } from '../../../../packages/holdfast/src/db/index.ts'
-import { executeTransaction } from '../../../../packages/holdfast/src/execution/index.ts'
+import type { ServiceContext } from '../../../../packages/holdfast/src/execution/context/service-context.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { executeTransaction } from '../../../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { type ServiceHost, serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
-import { readMigrations } from '../../../../packages/holdfast/src/host/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import {
-  listProjections,
-  registerProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
-import { newTrace, runInContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
+import { readMigrations } from '../../../../packages/holdfast/src/host/migrations.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { listProjections } from '../../../../packages/holdfast/src/features/event-sourcing/projections/status.ts'
+import { registerProjection } from '../../../../packages/holdfast/src/features/event-sourcing/projections/registration.ts'
+import { newTrace } from '../../../../packages/holdfast/src/telemetry/trace-context.ts'
+import { runInContext } from '../../../../packages/holdfast/src/telemetry/context.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import { postgres } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isHoldfastError } from 'holdfast'
-import { migrate } from '../../../../packages/holdfast/src/db/index.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { LowWatermarks } from '../../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
 import {
   deleteAndFetch,

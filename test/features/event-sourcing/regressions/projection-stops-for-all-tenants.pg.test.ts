@@ -6,12 +6,11 @@ import { test } from 'node:test'
 import { contract, event, service, sql, system } from 'holdfast'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
-import { nodeRandom } from '../../../../packages/holdfast/src/base/world/index.ts'
-import {
-  createProjectionReader,
-  rebuildProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
-import { newTrace, runInContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import { nodeRandom } from '../../../../packages/holdfast/src/base/world/node.ts'
+import { createProjectionReader } from '../../../../packages/holdfast/src/features/event-sourcing/projections/reader.ts'
+import { rebuildProjection } from '../../../../packages/holdfast/src/features/event-sourcing/projections/operations.ts'
+import { newTrace } from '../../../../packages/holdfast/src/telemetry/trace-context.ts'
+import { runInContext } from '../../../../packages/holdfast/src/telemetry/context.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ledger, release, totals } from '../projections/ledger/system.ts'

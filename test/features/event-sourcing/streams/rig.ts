@@ -9,18 +9,18 @@ import {
   type SqlExecutor,
   system,
 } from 'holdfast'
-import type { TransactionIsolation } from '../../../../packages/holdfast/src/model/index.ts'
+import type { TransactionIsolation } from '../../../../packages/holdfast/src/model/executor.ts'
 import type { Follower, Stream } from 'holdfast/event-sourcing'
-import { encodePrincipal } from '../../../../packages/holdfast/src/execution/auth/index.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
-import type { TelemetryEvent } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import { encodePrincipal } from '../../../../packages/holdfast/src/execution/auth/principal.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
+import type { TelemetryEvent } from '../../../../packages/holdfast/src/telemetry/events.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'

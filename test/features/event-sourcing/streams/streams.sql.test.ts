@@ -4,13 +4,13 @@ import { test } from 'node:test'
 import { isHoldfastError } from 'holdfast'
 import type { StreamReader } from 'holdfast/event-sourcing'
 import { z } from 'zod'
-import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
 import { buildAuditInsert } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import {
   listStreams,
   showEvents,
   showState,
-} from '../../../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
+} from '../../../../packages/holdfast/src/features/event-sourcing/streams/operations.ts'
 import { engines, postgres } from '../../../support/databases.ts'
 import {
   account,

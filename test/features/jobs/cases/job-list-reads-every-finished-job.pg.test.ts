@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
-import { isOwnedSql } from '../../../../packages/holdfast/src/db/index.ts'
+import { isOwnedSql } from '../../../../packages/holdfast/src/db/bucket-fence.ts'
 import { findJobs } from '../../../../packages/holdfast/src/features/jobs/admin.ts'
 import { JOBS } from '../../../../packages/holdfast/src/features/jobs/snapshots.ts'
 import { holdfast } from '../../../support/holdfast.ts'

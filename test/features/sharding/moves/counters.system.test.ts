@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { acceptToken } from '../../../../packages/holdfast/src/db/leases/index.ts'
+import { acceptToken } from '../../../../packages/holdfast/src/db/leases/fence.ts'
 import { openOnServers } from './servers.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const

@@ -3,16 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/mover.ts'
+import type { MoveCheck } from '../../../../packages/holdfast/src/features/sharding/moves/move.ts'
+import { checkShards } from '../../../../packages/holdfast/src/features/sharding/routing/membership.ts'
 import {
-  createMover,
-  type MoveCheck,
-} from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
-import {
-  checkShards,
   publishRoutes,
   writeOwnership,
-} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { type Schedule, schedule } from '../../../../packages/holdfast/src/model/index.ts'
+} from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
+import {
+  schedule,
+  type Schedule,
+} from '../../../../packages/holdfast/src/model/schedules/schedule.ts'
 import type { MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'
 

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/mover.ts'
 import { recoverStalledCutOvers } from '../../../../packages/holdfast/src/features/sharding/moves/stalled-cut-overs.ts'
-import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
-import { sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
+import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
+import { sleep } from '../../../../packages/holdfast/src/base/world/wait.ts'
 import { engines } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { MoveRig, unreachable } from './rig.ts'

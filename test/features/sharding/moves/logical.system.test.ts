@@ -3,11 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import {
-  createMover,
-  type Move,
-} from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/mover.ts'
+import type { Move } from '../../../../packages/holdfast/src/features/sharding/moves/move.ts'
 import { whileOpen } from '../../../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'

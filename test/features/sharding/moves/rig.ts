@@ -3,35 +3,32 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import {
-  type Connection,
-  type ConnectionPool,
-  type Database,
-  migrate,
-  openDatabase,
-} from '../../../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/host/index.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import type { Connection, ConnectionPool } from '../../../../packages/holdfast/src/db/connection.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/host.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
 import { header } from '../../../../packages/holdfast/src/rpc/protocol/headers.ts'
+import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/mover.ts'
+import type {
+  Move,
+  Mover,
+  MoveRequest,
+  MoverShard,
+} from '../../../../packages/holdfast/src/features/sharding/moves/move.ts'
+import { bucketOf } from '../../../../packages/holdfast/src/features/sharding/routing/bucket.ts'
 import {
-  createMover,
-  type Move,
-  type Mover,
-  type MoveRequest,
-  type MoverShard,
-} from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
-import {
-  bucketOf,
   readDirectory,
   readOwnership,
-} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
+} from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-  type World,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
+import type { World } from '../../../../packages/holdfast/src/base/world/world.ts'
 import type { DatabaseEngine } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/index.ts'
+import { createMover } from '../../../../packages/holdfast/src/features/sharding/moves/mover.ts'
 import { whileOpen } from '../../../../packages/holdfast/src/features/sharding/moves/statement-options.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { type MoveRig } from './rig.ts'

@@ -4,26 +4,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildAuditInsert } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
 import {
   forgetProjection,
-  listProjections,
-  onAppended,
-  Projector,
   rebuildProjection,
-  registerProjection,
   retryProjection,
-} from '../../../../packages/holdfast/src/features/event-sourcing/projections/index.ts'
-import {
-  readDirectory,
-  STREAM_BUCKET_TABLES,
-} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
+} from '../../../../packages/holdfast/src/features/event-sourcing/projections/operations.ts'
+import { listProjections } from '../../../../packages/holdfast/src/features/event-sourcing/projections/status.ts'
+import { onAppended } from '../../../../packages/holdfast/src/features/event-sourcing/projections/inline.ts'
+import { Projector } from '../../../../packages/holdfast/src/features/event-sourcing/projections/projector.ts'
+import { registerProjection } from '../../../../packages/holdfast/src/features/event-sourcing/projections/registration.ts'
+import { readDirectory } from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
+import { STREAM_BUCKET_TABLES } from '../../../../packages/holdfast/src/features/sharding/routing/bucket-tables.ts'
 import {
   listStreams,
   showEvents,
   showState,
-} from '../../../../packages/holdfast/src/features/event-sourcing/streams/index.ts'
-import { nodeTimers, sleep } from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/features/event-sourcing/streams/operations.ts'
+import { nodeTimers } from '../../../../packages/holdfast/src/base/world/node.ts'
+import { sleep } from '../../../../packages/holdfast/src/base/world/wait.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'

@@ -7,16 +7,14 @@ import {
   contract,
   event,
   query,
-  workflow,
-  type Service,
-  service,
-  sharded,
-  type Sharding,
-  sql,
-  subscribe,
-  type System,
-  system,
-} from '../../../../packages/holdfast/src/model/index.ts'
+} from '../../../../packages/holdfast/src/model/contract.ts'
+import { workflow } from '../../../../packages/holdfast/src/model/workflows/workflow.ts'
+import { service, type Service } from '../../../../packages/holdfast/src/model/service.ts'
+import { sharded } from '../../../../packages/holdfast/src/model/sharding/sharding.ts'
+import type { Sharding } from '../../../../packages/holdfast/src/model/sharding/sharding-options.ts'
+import { sql } from '../../../../packages/holdfast/src/model/executor.ts'
+import { subscribe } from '../../../../packages/holdfast/src/model/subscription.ts'
+import { system, type System } from '../../../../packages/holdfast/src/model/system.ts'
 
 const Owner = z.object({ owner: z.string() })
 const Deposit = Owner.extend({ request: z.string() })

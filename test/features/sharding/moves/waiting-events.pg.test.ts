@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { redrive } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
 import { postgres } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'

@@ -3,16 +3,16 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Database, migrate, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
-import {
-  LoadMeter,
-  readLoad,
-} from '../../../../packages/holdfast/src/features/sharding/load/index.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { LoadMeter } from '../../../../packages/holdfast/src/features/sharding/load/load-meter.ts'
+import { readLoad } from '../../../../packages/holdfast/src/features/sharding/load/load-store.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/index.ts'
+} from '../../../../packages/holdfast/src/base/world/node.ts'
 import { engines } from '../../../support/databases.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 

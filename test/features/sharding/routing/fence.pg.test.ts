@@ -3,18 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import {
-  type Database,
-  type Executor,
-  isHeldSql,
-  migrate,
-  type TransactionOptions,
-} from '../../../../packages/holdfast/src/db/index.ts'
+import type { Database, TransactionOptions } from '../../../../packages/holdfast/src/db/database.ts'
+import type { Executor } from '../../../../packages/holdfast/src/db/connection.ts'
+import { isHeldSql } from '../../../../packages/holdfast/src/db/bucket-fence.ts'
+import { migrate } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
 import {
   bucketOf,
   bucketSql,
-  writeOwnership,
-} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
+} from '../../../../packages/holdfast/src/features/sharding/routing/bucket.ts'
+import { writeOwnership } from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { Rig } from './rig.ts'

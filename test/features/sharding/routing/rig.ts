@@ -4,32 +4,30 @@
  */
 import assert from 'node:assert/strict'
 import type { Call, Service } from 'holdfast'
-import { createClient } from '../../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../../packages/holdfast/src/rpc/client/client.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
+import type { ConnectionPool } from '../../../../packages/holdfast/src/db/connection.ts'
+import type { Database } from '../../../../packages/holdfast/src/db/database.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
+import { readConfig } from '../../../../packages/holdfast/src/host/config/config.ts'
+import { runSystem } from '../../../../packages/holdfast/src/host/run-system.ts'
+import type { ServiceHost } from '../../../../packages/holdfast/src/host/host.ts'
+import { bucketOf } from '../../../../packages/holdfast/src/features/sharding/routing/bucket.ts'
+import { bucketTablesOf } from '../../../../packages/holdfast/src/features/sharding/routing/bucket-tables.ts'
 import {
-  type ConnectionPool,
-  type Database,
-  openDatabase,
-} from '../../../../packages/holdfast/src/db/index.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
-import {
-  readConfig,
-  runSystem,
-  type ServiceHost,
-} from '../../../../packages/holdfast/src/host/index.ts'
-import {
-  bucketOf,
-  bucketTablesOf,
   prepareUnassignedRows,
+  syncUnassignedInbox,
+} from '../../../../packages/holdfast/src/features/sharding/routing/unassigned.ts'
+import {
   publishRoutes,
   readOwnership,
-  syncUnassignedInbox,
   writeOwnership,
-} from '../../../../packages/holdfast/src/features/sharding/routing/index.ts'
+} from '../../../../packages/holdfast/src/features/sharding/routing/ownership.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
 import { eventually } from '../../../support/eventually.ts'
 import type { Template } from '../../../support/migrated-templates.ts'
 import { cartsService, database, shop } from './carts/system.ts'

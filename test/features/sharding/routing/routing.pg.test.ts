@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { serviceContextOf } from '../../../../packages/holdfast/src/host/index.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/host/host.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { runOnHost } from '../../../support/operations.ts'
-import { excludeMigrations } from '../../../../packages/holdfast/src/db/index.ts'
+import { excludeMigrations } from '../../../../packages/holdfast/src/db/migrations/migrate.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 

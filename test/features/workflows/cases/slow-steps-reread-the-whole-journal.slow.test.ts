@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { appendStatement } from '../../../../packages/holdfast/src/host/overrides/store.ts'
-import { jobOperation, type QueueOptions } from '../../../../packages/holdfast/src/model/index.ts'
+import { jobOperation } from '../../../../packages/holdfast/src/model/jobs/job.ts'
+import type { QueueOptions } from '../../../../packages/holdfast/src/model/work-queue.ts'
 import { openVirtualWorker, task } from '../virtual-worker.ts'
 
 const STEPS = 8

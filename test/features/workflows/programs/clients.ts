@@ -2,15 +2,14 @@
  * Starts, informs, cancels and reads runs and jobs as an application does, and records the answers.
  */
 import assert from 'node:assert/strict'
-import { createWorkflowWriter } from '../../../../packages/holdfast/src/features/workflows/index.ts'
-import type { Job, WorkflowWriter } from '../../../../packages/holdfast/src/model/index.ts'
+import { createWorkflowWriter } from '../../../../packages/holdfast/src/features/workflows/verbs.ts'
+import type { Job } from '../../../../packages/holdfast/src/model/jobs/job.ts'
+import type { WorkflowWriter } from '../../../../packages/holdfast/src/model/workflows/workflow-client.ts'
 import type { declareRelease } from './application.ts'
 import type { Platform } from './faults.ts'
 import type { Ledger } from './ledger.ts'
-import {
-  createJobWriter,
-  operatorStore,
-} from '../../../../packages/holdfast/src/features/jobs/index.ts'
+import { createJobWriter } from '../../../../packages/holdfast/src/features/jobs/client.ts'
+import { operatorStore } from '../../../../packages/holdfast/src/features/jobs/store.ts'
 import { type Action, isJobKind, runOf } from './program.ts'
 
 /** The last release, as code outside the workers has it. */

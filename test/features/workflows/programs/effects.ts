@@ -11,8 +11,9 @@ import {
   type WorkflowSteps,
 } from 'holdfast'
 import { z } from 'zod'
-import type { WireHandler } from '../../../../packages/holdfast/src/base/world/index.ts'
-import type { EndingContext, JobReference } from '../../../../packages/holdfast/src/model/index.ts'
+import type { WireHandler } from '../../../../packages/holdfast/src/base/world/network.ts'
+import type { EndingContext } from '../../../../packages/holdfast/src/model/attempt-ending.ts'
+import type { JobReference } from '../../../../packages/holdfast/src/model/jobs/job-client.ts'
 import type { BankClient, Response } from './bank.ts'
 import type { Request } from './ledger.ts'
 import { type Effect, isJobKind, type JobKind, SECONDS, wordOf } from './program.ts'

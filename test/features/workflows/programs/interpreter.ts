@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import type { HandlerExecutor, WorkflowSteps } from 'holdfast'
-import type { WorkflowReference } from '../../../../packages/holdfast/src/model/index.ts'
+import type { WorkflowReference } from '../../../../packages/holdfast/src/model/workflows/workflow-client.ts'
 import { type EffectSite, type payments, startEffect } from './effects.ts'
 import type { Seen } from './ledger.ts'
 import {

@@ -3,12 +3,12 @@
  * Transactions overlap and wait for each other's locks as usual, but the same seed repeats the same run.
  */
 import { setImmediate } from 'node:timers/promises'
-import type { Random } from '../../../../packages/holdfast/src/base/world/index.ts'
+import type { Random } from '../../../../packages/holdfast/src/base/world/world.ts'
 import type {
   Connection,
   ConnectionPool,
   Statement,
-} from '../../../../packages/holdfast/src/db/index.ts'
+} from '../../../../packages/holdfast/src/db/connection.ts'
 
 /** A statement that takes longer than this may be waiting for a lock. */
 const PATIENCE_MS = 20

@@ -2,7 +2,7 @@
  * An honest operator, who asks the bank before recording or repeating anything.
  */
 import assert from 'node:assert/strict'
-import type { WorkflowSummary } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import type { WorkflowSummary } from '../../../../packages/holdfast/src/features/workflows/admin.ts'
 import { type Deployment, openRun } from './clients.ts'
 import type { Ledger } from './ledger.ts'
 import { parentOf } from './program.ts'

@@ -6,16 +6,16 @@
  */
 import assert from 'node:assert/strict'
 import type { Risk } from 'holdfast/node'
-import { isHoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
+import { isHoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
 import {
   FEATURES,
   type OperationResults,
 } from '../../../../packages/holdfast/src/features/index.ts'
-import type { WorkflowSummary } from '../../../../packages/holdfast/src/features/workflows/index.ts'
+import type { WorkflowSummary } from '../../../../packages/holdfast/src/features/workflows/admin.ts'
 import {
   registerOperations,
   runOperation,
-} from '../../../../packages/holdfast/src/host/admin/index.ts'
+} from '../../../../packages/holdfast/src/host/admin/registry.ts'
 import { type Deployment, openJob, openRun } from './clients.ts'
 import type { Ledger } from './ledger.ts'
 import { wordOf } from './program.ts'

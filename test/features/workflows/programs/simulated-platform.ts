@@ -2,7 +2,8 @@
  * Workers in this process, on PostgreSQL in virtual time.
  */
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { type Connection, openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import type { Connection } from '../../../../packages/holdfast/src/db/connection.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import { type VirtualProcess, VirtualTime } from '../../../conformance/work-queue/virtual-time.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
 import { startRelease } from './application.ts'

@@ -3,7 +3,7 @@
  * function receives in them does not belong in the ledger. A request to the bank would still be recorded.
  */
 import { Replay } from '../../../../packages/holdfast/src/features/workflows/replay.ts'
-import { currentContext } from '../../../../packages/holdfast/src/telemetry/index.ts'
+import { currentContext } from '../../../../packages/holdfast/src/telemetry/context.ts'
 
 const spare = new WeakSet<object>()
 

@@ -5,9 +5,9 @@
 import { httpNetwork } from '../../../../packages/holdfast/src/adapters/http/network.ts'
 import { nodeWorld } from '../../../../packages/holdfast/src/adapters/node.ts'
 import { workflow, service, system } from 'holdfast'
-import { assembleHost } from '../../../../packages/holdfast/src/adapters/index.ts'
+import { assembleHost } from '../../../../packages/holdfast/src/adapters/assemble-host.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/index.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
 import { database, defaults, trips } from '../rig.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
+import { workflow } from '../../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 

@@ -4,9 +4,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { abandonRun } from '../../../../packages/holdfast/src/features/workflows/admin.ts'
-import { type Workflow, workflow } from '../../../../packages/holdfast/src/model/index.ts'
+import {
+  workflow,
+  type Workflow,
+} from '../../../../packages/holdfast/src/model/workflows/workflow.ts'
 import { engines } from '../../../support/databases.ts'
-import { operatorStore } from '../../../../packages/holdfast/src/features/jobs/index.ts'
+import { operatorStore } from '../../../../packages/holdfast/src/features/jobs/store.ts'
 import { database, decisions, defaults, log, rooms, undoable, WorkflowRig, trips } from '../rig.ts'
 
 const INPUT_BYTES = 5_000

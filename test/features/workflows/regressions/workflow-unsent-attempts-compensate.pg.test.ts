@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/model/index.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/index.ts'
+import { workflow } from '../../../../packages/holdfast/src/model/workflows/workflow.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
 import { postgres } from '../../../support/databases.ts'
 import { PlannedRun } from '../planner-rig.ts'
 import { database, defaults, rooms, WorkflowRig, trips } from '../rig.ts'

@@ -7,18 +7,17 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import {
   command,
-  compensation,
   contract,
-  edge,
   event,
+  type Operations,
   query,
-  service,
-  sql,
-  system,
-  type System,
-  subscribe,
-} from '../../../../holdfast/src/model/index.ts'
-import type { Operations } from '../../../../holdfast/src/model/contract.ts'
+} from '../../../../holdfast/src/model/contract.ts'
+import { compensation } from '../../../../holdfast/src/model/compensation.ts'
+import { edge } from '../../../../holdfast/src/model/edge.ts'
+import { service } from '../../../../holdfast/src/model/service.ts'
+import { sql } from '../../../../holdfast/src/model/executor.ts'
+import { system, type System } from '../../../../holdfast/src/model/system.ts'
+import { subscribe } from '../../../../holdfast/src/model/subscription.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'

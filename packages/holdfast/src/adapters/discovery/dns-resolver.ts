@@ -10,9 +10,10 @@
  * four-thread pool that it shares with file system operations.
  */
 import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
-import { isError } from '../../base/errors/index.ts'
-import type { LookupResult, Lookup } from '../../rpc/discovery/index.ts'
-import type { EndpointConfig, SystemOptions } from '../../host/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Lookup, LookupResult } from '../../rpc/discovery/discovery.ts'
+import type { EndpointConfig } from '../../host/config/endpoint-config.ts'
+import type { SystemOptions } from '../../host/run-system.ts'
 import { formatOrigin } from '../http/origin.ts'
 
 /** The subset of the Node.js `Resolver` that this module uses. */

@@ -4,8 +4,9 @@
  * It uses the gateway instead of a gRPC library so that its requests go through `World`. A request
  * that fails may still have taken effect, and is sent again to the next endpoint.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type World, withDeadline } from '../../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { World } from '../../base/world/world.ts'
+import { withDeadline } from '../../base/world/wait.ts'
 
 const RESPONSE_BYTES_MAX = 65_536
 

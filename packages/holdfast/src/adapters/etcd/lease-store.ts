@@ -9,15 +9,15 @@
  * it starts again when the cluster is rebuilt.
  */
 import { Buffer } from 'node:buffer'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Clock } from '../../base/world/world.ts'
 import {
   type ExternalLeases,
   type Lease,
   type LeaseStore,
   localDeadline,
-} from '../../db/leases/index.ts'
-import type { EtcdOptions } from '../../host/index.ts'
+} from '../../db/leases/lease.ts'
+import type { EtcdOptions } from '../../host/config/etcd-config.ts'
 import { EtcdClient, fieldOf } from './client.ts'
 
 /** Configures a lease store in etcd. */

@@ -7,7 +7,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { ServerResponse } from 'node:http'
 import type { Server, Socket } from 'node:net'
-import { nodeTimers } from '../../base/world/index.ts'
+import { nodeTimers } from '../../base/world/node.ts'
 
 /** The longest deadline of a request, and time to write the response. */
 const CLOSE_MS_MAX = 65_000

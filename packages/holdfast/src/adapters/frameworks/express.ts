@@ -4,9 +4,9 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Request, RequestHandler } from 'express'
-import { assertKnownOptions } from '../../model/index.ts'
-import { isPlainObject } from '../../model/serialization/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import { isPlainObject } from '../../model/serialization/shape.ts'
+import type { WireHandler } from '../../base/world/network.ts'
 import { nodeListener } from '../http/mount.ts'
 import {
   assertAcceptsUser,

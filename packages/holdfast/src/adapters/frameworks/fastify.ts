@@ -3,9 +3,10 @@
  * (docs/build/mounting.md).
  */
 import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
-import { publicRoutes } from '../../host/index.ts'
-import { assertKnownOptions, methodsOf } from '../../model/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
+import { publicRoutes } from '../../host/gateway.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import { methodsOf } from '../../model/route.ts'
+import type { WireResponse } from '../../base/world/network.ts'
 import { discardRest, NodeRequest } from '../http/mount.ts'
 import { toReadable } from '../http/streamed-bodies.ts'
 import {

@@ -5,10 +5,11 @@
  *   W1. A body that the framework has read is subject to the same size limit as any other.
  *   W2. A webhook's signature is never checked against a body that was serialized again.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { isRawRoute, type System } from '../../model/index.ts'
-import { type CallableOperation, createRouter } from '../../rpc/index.ts'
-import type { IncomingRequest } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isRawRoute } from '../../model/streaming/streamed-routes.ts'
+import type { System } from '../../model/system.ts'
+import { type CallableOperation, createRouter } from '../../rpc/server/router.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
 import { tooLargeError } from '../http/mount.ts'
 
 /**

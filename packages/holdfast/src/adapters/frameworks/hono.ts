@@ -4,8 +4,8 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { Context, Env, MiddlewareHandler } from 'hono'
-import type { IncomingRequest } from '../../base/world/index.ts'
-import { assertKnownOptions } from '../../model/index.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
+import { assertKnownOptions } from '../../model/options.ts'
 import { fetchHandler } from '../http/mount.ts'
 import {
   assertAcceptsUser,

@@ -8,16 +8,14 @@
  */
 import { Server } from 'node:net'
 import { assertRunsOnNode } from '../runtime-check.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { RunningSystem } from '../../host/index.ts'
-import { assertKnownOptions, type System } from '../../model/index.ts'
-import {
-  createErrorFormatter,
-  createRouter,
-  type ErrorFormatter,
-  problemReply,
-} from '../../rpc/index.ts'
-import type { Listener, WireHandler } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { RunningSystem } from '../../host/run-system.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type { System } from '../../model/system.ts'
+import { createErrorFormatter, type ErrorFormatter } from '../../rpc/server/http/error-format.ts'
+import { createRouter } from '../../rpc/server/router.ts'
+import { problemReply } from '../../rpc/protocol/problem-details.ts'
+import type { Listener, WireHandler } from '../../base/world/network.ts'
 import type { Holdfast } from '../holdfast.ts'
 import { type ServeOptions, SERVE_OPTIONS, serveWith } from '../serve.ts'
 import { closeServer, disableKeepAlive } from './application-server.ts'

@@ -7,16 +7,12 @@
 /* oxlint-disable no-extraneous-class -- NestJS identifies a provider by its class. */
 import { type FactoryProvider, type InjectionToken, Scope, type Type } from '@nestjs/common'
 import type { ModuleRef, ModulesContainer } from '@nestjs/core'
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  assertKnownOptions,
-  type Dependency,
-  invalidDeclaration,
-  type Job,
-  replace,
-  resolveQueueOptions,
-  type WorkerDeclarations,
-} from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions, invalidDeclaration } from '../../model/options.ts'
+import { type Dependency, replace } from '../../model/dependency.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { resolveQueueOptions } from '../../model/work-queue.ts'
+import type { WorkerDeclarations } from '../../model/worker.ts'
 import { WORKER_OPTIONS, type WorkerOptions } from '../worker.ts'
 
 /** The options of `HoldfastModule` without a system: those of `startWorker`, and two more. */

@@ -12,8 +12,10 @@
 /* oxlint-disable no-extraneous-class -- NestJS identifies a module by its class. */
 import type { DynamicModule, InjectionToken, ModuleMetadata, Type } from '@nestjs/common'
 import { ApplicationConfig, HttpAdapterHost, ModuleRef, ModulesContainer } from '@nestjs/core'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { assertKnownOptions, invalidDeclaration, WORKER } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions, invalidDeclaration } from '../../model/options.ts'
+import { WORKER } from '../../model/worker.ts'
 import { connect, CONNECT_OPTIONS, type ConnectedHoldfast } from '../connect.ts'
 import type { Holdfast } from '../holdfast.ts'
 import { type RunningWorker, startWorker, WORKER_OPTIONS } from '../worker.ts'

@@ -22,15 +22,16 @@
  */
 import type { buildConnector, Dispatcher } from 'undici'
 import { assertRunsOnNode } from '../runtime-check.ts'
-import { type Code, HoldfastError, isError } from '../../base/errors/index.ts'
-import {
-  type Abort,
-  type AbortListener,
-  afterIo,
-  nodeRandom,
-  type OutgoingRequest,
-  type WireResponse,
-} from '../../base/world/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type {
+  Abort,
+  AbortListener,
+  OutgoingRequest,
+  WireResponse,
+} from '../../base/world/network.ts'
+import { afterIo, nodeRandom } from '../../base/world/node.ts'
 import type { Connector } from './connector.ts'
 import { createSharedLookup } from './dns-lookup.ts'
 import { createExternalDispatcher, type Undici } from './external-dispatcher.ts'

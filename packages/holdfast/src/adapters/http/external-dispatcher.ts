@@ -4,7 +4,7 @@
  */
 import type { LookupFunction } from 'node:net'
 import type { Dispatcher, Pool } from 'undici'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** The parts of undici that the client uses. */
 export type Undici = Pick<typeof import('undici'), 'EnvHttpProxyAgent' | 'Pool'>

@@ -4,8 +4,9 @@
  * Invariant: as over a socket, a callee inherits no async context from its caller, and shares no bytes with it.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Network, OutgoingRequest, WireHandler, WireResponse } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Network } from '../../base/world/world.ts'
+import type { OutgoingRequest, WireHandler, WireResponse } from '../../base/world/network.ts'
 import { tooLargeError } from './mount.ts'
 
 const PREFIX = 'http://in-process:'

@@ -13,7 +13,7 @@
  *       the process.
  */
 import type { Duplex } from 'node:stream'
-import { afterUnref } from '../../base/world/index.ts'
+import { afterUnref } from '../../base/world/node.ts'
 
 /** The linger time, which is long enough for a short response. */
 const LINGER_MS = 1_000

@@ -10,14 +10,9 @@
  *       incomplete request when the response is sent.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  afterIo,
-  type IncomingRequest,
-  nodeTimers,
-  type WireHandler,
-  type WireResponse,
-} from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { afterIo, nodeTimers } from '../../base/world/node.ts'
+import type { IncomingRequest, WireHandler, WireResponse } from '../../base/world/network.ts'
 import { markStreaming, toWebStream, writeStream } from './streamed-bodies.ts'
 import { verifiedPeers } from './verified-peer.ts'
 

@@ -4,7 +4,7 @@
 import { on } from 'node:events'
 import { Readable } from 'node:stream'
 import { Busboy } from '@fastify/busboy'
-import type { FormPart } from '../../execution/context/index.ts'
+import type { FormPart } from '../../execution/context/multipart.ts'
 
 const LIMITS = { parts: 1_100, headerPairs: 8, headerSize: 4_096 }
 

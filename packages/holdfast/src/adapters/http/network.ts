@@ -1,7 +1,7 @@
 /**
  * The production `Network`, which uses HTTP/1.1.
  */
-import type { Network } from '../../base/world/index.ts'
+import type { Network } from '../../base/world/world.ts'
 import type { Connector } from './connector.ts'
 import { HttpClient, HTTP_CLIENT_CONSTANTS } from './client.ts'
 import { listen, SOCKET_CONSTANTS } from './server.ts'

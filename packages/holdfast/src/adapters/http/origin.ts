@@ -1,7 +1,7 @@
 /**
  * Helpers for formatting an origin and for reporting a failure to listen on a port.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** Returns `http://host:port`, with an IPv6 address in brackets. */
 export function formatOrigin(

@@ -12,18 +12,18 @@
 import { lookup } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 import { assertRunsOnNode } from '../runtime-check.ts'
-import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import { type Duration, durationMs } from '../../base/time/index.ts'
-import { nodeTimers } from '../../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
+import { nodeTimers } from '../../base/world/node.ts'
+import { assertKnownOptions, invalidDeclaration } from '../../model/options.ts'
 import {
-  assertKnownOptions,
-  type Dependency,
   dependency,
+  type Dependency,
   type Environment,
-  invalidDeclaration,
   type PublicCalls,
-} from '../../model/index.ts'
-import { isInRanges, parseAddressRange } from '../../policy/index.ts'
+} from '../../model/dependency.ts'
+import { isInRanges, parseAddressRange } from '../../policy/client-address.ts'
 import type { Fetch } from '../wrap/wrap-fetch.ts'
 
 /** The limits of each request of `safeFetch`. */

@@ -11,14 +11,13 @@
 import type { Server, ServerOptions } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { assert, catalog, type Code } from '../../base/errors/index.ts'
-import { clientKey, FairSlots } from '../../policy/index.ts'
-import {
-  type Address,
-  type Listener,
-  nodeTimers,
-  type WireHandler,
-} from '../../base/world/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { clientKey } from '../../policy/client-address.ts'
+import { FairSlots } from '../../policy/fair-slots.ts'
+import type { Address, Listener, WireHandler } from '../../base/world/network.ts'
+import { nodeTimers } from '../../base/world/node.ts'
 import { createListener } from './mount.ts'
 import { http } from './node-http.ts'
 import { formatOrigin, toListenError } from './origin.ts'

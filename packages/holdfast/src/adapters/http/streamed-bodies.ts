@@ -3,7 +3,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { type Duplex, Readable } from 'node:stream'
-import type { ResponseStream } from '../../base/world/index.ts'
+import type { ResponseStream } from '../../base/world/network.ts'
 
 /** The latest response of each connection that has streamed a body in either direction. */
 export const streamingResponses: WeakMap<Duplex, ServerResponse> = new WeakMap()

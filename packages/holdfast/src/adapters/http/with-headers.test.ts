@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '../../rpc/index.ts'
+import { createClient } from '../../rpc/client/client.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { pay } from '../../../../../test/support/payments.ts'
 import { json, neverRespond } from '../../../../../test/support/scripted-server.ts'

@@ -1,7 +1,8 @@
 /**
  * Adds headers at the network layer, below all policies.
  */
-import type { Network, OutgoingRequest } from '../../base/world/index.ts'
+import type { Network } from '../../base/world/world.ts'
+import type { OutgoingRequest } from '../../base/world/network.ts'
 
 /**
  * Wraps a network so that each request includes the headers that `headersFor` returns for its

@@ -4,8 +4,8 @@
 import type { JWTVerifyOptions, JWTVerifyResult } from 'jose'
 import { JWSSignatureVerificationFailed } from 'jose/errors'
 import { jwtVerify } from 'jose/jwt/verify'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { utf8 } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { utf8 } from '../../base/world/node.ts'
 
 /** Checks the signature and the claims of a token. @throws the errors of jose. */
 export type VerifyToken = (token: string, checks: JWTVerifyOptions) => Promise<JWTVerifyResult>

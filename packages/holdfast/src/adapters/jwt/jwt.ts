@@ -6,21 +6,20 @@ import type { JWTVerifyGetKey } from 'jose'
 import { JWTClaimValidationFailed, JWTExpired } from 'jose/errors'
 import { decodeJwt } from 'jose/jwt/decode'
 import { jwtVerify } from 'jose/jwt/verify'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions, assertOneOf, invalidDeclaration } from '../../model/options.ts'
 import {
-  assertKnownOptions,
-  assertOneOf,
   type Authenticator,
   type AuthenticatorHost,
   type CredentialContext,
-  HTTP_TOKEN,
-  invalidDeclaration,
   readSetting,
   type Setting,
   Unverified,
   type Verifier,
-} from '../../model/index.ts'
-import { toDate, utf8 } from '../../base/world/index.ts'
+} from '../../model/authenticator.ts'
+import { HTTP_TOKEN } from '../../model/http-route.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { utf8 } from '../../base/world/node.ts'
 import { KeysUnavailable, parseKeySet, RemoteKeySet } from './key-set.ts'
 import { openSecrets, type VerifyToken } from './hmac.ts'
 

@@ -13,10 +13,10 @@
 import type { JSONWebKeySet, JWTVerifyGetKey } from 'jose'
 import { JWKSNoMatchingKey } from 'jose/errors'
 import { createLocalJWKSet } from 'jose/jwks/local'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { AuthenticatorHost } from '../../model/index.ts'
-import { parseJson } from '../../model/serialization/index.ts'
-import { withDeadline } from '../../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { AuthenticatorHost } from '../../model/authenticator.ts'
+import { parseJson } from '../../model/serialization/json.ts'
+import { withDeadline } from '../../base/world/wait.ts'
 
 const MAX_AGE_MS = 300_000
 const COOLDOWN_MS = 10_000

@@ -6,9 +6,11 @@
  */
 import type { Base, BaseOptions, ConnectionOptions } from '@platformatic/kafka'
 import * as kafka from '@platformatic/kafka'
-import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import { randomInteger, type World } from '../../base/world/index.ts'
-import type { KafkaAddress } from '../../host/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
+import type { KafkaAddress } from '../../host/config/kafka-config.ts'
 
 /** How to connect to Kafka. */
 export interface ClientSettings {

@@ -18,7 +18,7 @@ import {
   Reader,
   ResponseError,
 } from '@platformatic/kafka'
-import type { Position } from '../../features/kafka/index.ts'
+import type { Position } from '../../features/kafka/positions.ts'
 import { BATCH_BYTES_MAX, decompress } from './decompress.ts'
 import type { IncomingRecord } from './records.ts'
 

@@ -2,7 +2,7 @@
  * Combines the calls that the partitions of a topic make at nearly the same time, so that they share
  * one request or one transaction.
  */
-import type { Timers } from '../../base/world/index.ts'
+import type { Timers } from '../../base/world/world.ts'
 
 /** The responses to the fetches that one write has completed arrive within this time. */
 const GATHER_MS = 1

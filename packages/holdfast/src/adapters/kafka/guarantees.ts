@@ -2,7 +2,7 @@
  * The delivery guarantees of Kafka as Holdfast configures it. They are in a separate module so that
  * the map can show them without the Kafka client being installed.
  */
-import type { BrokerGuarantees } from '../../model/index.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
 
 /** Returns the `min.insync.replicas` of a topic with this replication factor. */
 export function inSyncReplicasMin(replicas: number): number {

@@ -1,9 +1,9 @@
 /**
  * Reads the records of a topic that a service has consumed, for a replay.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { BrokerMessage } from '../../events/index.ts'
-import type { Position } from '../../features/kafka/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { BrokerMessage } from '../../events/broker/queues.ts'
+import type { Position } from '../../features/kafka/positions.ts'
 import type { ClientSettings } from './client.ts'
 import { PartitionLog } from './partition-log.ts'
 import { toMessage } from './records.ts'

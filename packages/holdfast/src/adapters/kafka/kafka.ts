@@ -5,15 +5,14 @@
  * @see docs/operate/kafka.md for its guarantees and limitations, and ADR 0095 for its design.
  */
 import type { ConnectionOptions } from '@platformatic/kafka'
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  type BrokerFactory,
-  createQueuedBroker,
-  defaultBrokerPrefix,
-  withPublishing,
-} from '../../events/index.ts'
-import { KAFKA_REPLICAS, parseKafkaUrl } from '../../host/index.ts'
-import { assertCount, assertKnownOptions, assertTopicName } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { BrokerFactory } from '../../events/broker/broker.ts'
+import { createQueuedBroker } from '../../events/broker/queued-broker.ts'
+import { defaultBrokerPrefix } from '../../events/broker/broker-prefix.ts'
+import { withPublishing } from '../../events/broker/publishing.ts'
+import { KAFKA_REPLICAS, parseKafkaUrl } from '../../host/config/kafka-config.ts'
+import { assertCount, assertKnownOptions } from '../../model/options.ts'
+import { assertTopicName } from '../../model/topic-message.ts'
 import { assertUsablePackage } from './client.ts'
 import { KafkaQueues } from './queues.ts'
 

@@ -9,7 +9,7 @@
  *   L2. The position passes transaction markers, aborted records and the gaps that compaction leaves.
  */
 import { Consumer, FetchIsolationLevels, ListOffsetTimestamps } from '@platformatic/kafka'
-import type { Position } from '../../features/kafka/index.ts'
+import type { Position } from '../../features/kafka/positions.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
 import { fetchApi, type Fetched, readRecords } from './fetch.ts'
 import { readMetadata } from './topic-admin.ts'

@@ -1,10 +1,11 @@
 /**
  * Repeats a step that reads from Kafka, and remembers its failures for the health endpoint.
  */
-import { exponentialBackoffMs, pause } from '../../base/async/index.ts'
-import { FailureStreaks, type RelayProblem } from '../../events/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { pause } from '../../base/async/pause.ts'
+import { FailureStreaks, type RelayProblem } from '../../events/delivery/health.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 
 const BACKOFF_MS = { base: 100, max: 4_000 }
 

@@ -3,14 +3,12 @@
  *
  * @see CloudEvents 1.0.2, Kafka protocol binding, and the Partitioning and Distributed Tracing extensions.
  */
-import {
-  type BrokerMessage,
-  EVENT_MEDIA_TYPE,
-  type Message,
-  writeTopicEnvelope,
-} from '../../events/index.ts'
-import type { Position } from '../../features/kafka/index.ts'
-import type { TopicMessage } from '../../model/index.ts'
+import type { BrokerMessage } from '../../events/broker/queues.ts'
+import { EVENT_MEDIA_TYPE } from '../../events/envelope/envelope.ts'
+import type { Message } from '../../events/envelope/message.ts'
+import { writeTopicEnvelope } from '../../events/envelope/topic-envelope.ts'
+import type { Position } from '../../features/kafka/positions.ts'
+import type { TopicMessage } from '../../model/topic-message.ts'
 import type { Topic } from './topics.ts'
 
 /** A record to write. */

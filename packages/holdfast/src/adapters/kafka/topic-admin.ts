@@ -7,9 +7,10 @@ import {
   type ClusterTopicMetadata,
   ConfigResourceTypes,
 } from '@platformatic/kafka'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
-import { nodeRandom, nodeTimers } from '../../base/world/index.ts'
-import type { KafkaAddress } from '../../host/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import type { KafkaAddress } from '../../host/config/kafka-config.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
 import { initialSettings, type Topic, type TopicState } from './topics.ts'
 

@@ -6,11 +6,13 @@
  * subscriptions can run together. Offsets are committed to the group only for Kafka's tools.
  */
 import { type Admin, type BaseOptions, Consumer } from '@platformatic/kafka'
-import { Wakeup } from '../../base/async/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import type { Deliver, RelayProblem } from '../../events/index.ts'
-import { PARTITIONS } from '../../execution/outbox/index.ts'
-import { type StoredPosition, TopicPositions } from '../../features/kafka/index.ts'
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Deliver } from '../../events/broker/queues.ts'
+import type { RelayProblem } from '../../events/delivery/health.ts'
+import { PARTITIONS } from '../../execution/outbox/partition.ts'
+import { type StoredPosition, TopicPositions } from '../../features/kafka/positions.ts'
 import { isKafkaError, KafkaClient } from './client.ts'
 import { gather } from './gather.ts'
 import { PartitionLog } from './partition-log.ts'

@@ -12,9 +12,9 @@
  *   W3. Only a message that Kafka rejects can become a dead letter. After other failures, events wait.
  */
 import { type Admin, murmur2, ProduceAcks, Producer } from '@platformatic/kafka'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { TopicPositions } from '../../features/kafka/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { TopicPositions } from '../../features/kafka/positions.ts'
 import { isRejectedRecord, KafkaClient, type KafkaSettings } from './client.ts'
 import type { OutgoingRecord } from './records.ts'
 import { createAdmin, ensureTopic, readConfigs } from './topic-admin.ts'

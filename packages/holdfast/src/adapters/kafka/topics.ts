@@ -1,8 +1,11 @@
 /**
  * Lists the topics that a service uses, and judges their settings. It does not need the Kafka client.
  */
-import { PARTITIONS } from '../../execution/outbox/index.ts'
-import { isForeign, type Service, type Subscription, type System } from '../../model/index.ts'
+import { PARTITIONS } from '../../execution/outbox/partition.ts'
+import { isForeign } from '../../model/foreign-service.ts'
+import type { Service } from '../../model/service.ts'
+import type { Subscription } from '../../model/subscription.ts'
+import type { System } from '../../model/system.ts'
 import { inSyncReplicasMin } from './guarantees.ts'
 
 /** A topic as one service uses it. */

@@ -2,13 +2,9 @@
  * Records metrics through the OpenTelemetry API, in the application's provider.
  */
 import type { BatchObservableCallback, Meter, MeterProvider } from '@opentelemetry/api'
-import {
-  BUCKETS_SECONDS,
-  type GaugeValue,
-  METRICS,
-  type MetricSink,
-  toAttributes,
-} from '../../host/metrics/index.ts'
+import { BUCKETS_SECONDS, METRICS, toAttributes } from '../../host/metrics/definitions.ts'
+import type { GaugeValue } from '../../host/metrics/gauges.ts'
+import type { MetricSink } from '../../host/metrics/series.ts'
 
 /** A sink that also reports gauges whenever the provider collects. */
 export interface MeterSink extends MetricSink {

@@ -2,19 +2,18 @@
  * Connects the services of a process to the Prometheus port and to the application's OpenTelemetry SDK.
  * Without either, nothing is recorded.
  */
-import type { CleanupStack } from '../../base/async/index.ts'
-import { listLoadedFeatures } from '../../features/loader/index.ts'
-import type { Config } from '../../host/index.ts'
-import {
-  createRecorder,
-  type GaugeValue,
-  MemorySink,
-  readGauges,
-  type ServiceSnapshot,
-} from '../../host/metrics/index.ts'
-import type { Environment, Service, System } from '../../model/index.ts'
-import type { TelemetryListener } from '../../telemetry/index.ts'
-import type { World } from '../../base/world/index.ts'
+import type { CleanupStack } from '../../base/async/cleanup-stack.ts'
+import { listLoadedFeatures } from '../../features/loader/load-features.ts'
+import type { Config } from '../../host/config/config.ts'
+import { createRecorder } from '../../host/metrics/recorder.ts'
+import { type GaugeValue, readGauges } from '../../host/metrics/gauges.ts'
+import { MemorySink } from '../../host/metrics/memory-sink.ts'
+import type { ServiceSnapshot } from '../../host/metrics/snapshot.ts'
+import type { Environment } from '../../model/dependency.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { TelemetryListener } from '../../telemetry/events.ts'
+import type { World } from '../../base/world/world.ts'
 import { findRegistrations } from '../telemetry/application-sdk.ts'
 import { readMetricsAddress } from '../telemetry/settings.ts'
 import { createMeterSink } from './meter-sink.ts'

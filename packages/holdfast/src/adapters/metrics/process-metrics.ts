@@ -3,7 +3,7 @@
  * of the Prometheus client libraries, so that existing dashboards for Node.js work.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import type { Clock } from '../../base/world/index.ts'
+import type { Clock } from '../../base/world/world.ts'
 
 /** The current value of a metric that has no labels. */
 export interface ProcessMetric {

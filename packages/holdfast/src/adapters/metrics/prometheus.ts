@@ -5,15 +5,14 @@
  */
 import {
   BUCKETS_SECONDS,
-  type GaugeValue,
-  type MemorySink,
   type MetricDefinition,
   METRICS,
   prometheusName,
-  type StoredSeries,
   toAttributes,
-} from '../../host/metrics/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
+} from '../../host/metrics/definitions.ts'
+import type { GaugeValue } from '../../host/metrics/gauges.ts'
+import type { MemorySink, StoredSeries } from '../../host/metrics/memory-sink.ts'
+import type { WireHandler } from '../../base/world/network.ts'
 import type { ProcessMetric } from './process-metrics.ts'
 
 const HEADERS = {

@@ -5,7 +5,7 @@
  * write waits until the previous response has been pushed.
  */
 import { Duplex } from 'node:stream'
-import { isError } from '../../base/errors/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
 import type { Engine } from './engine.ts'
 
 /** The stream that `pg` uses as its socket. */

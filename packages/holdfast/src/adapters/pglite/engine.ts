@@ -8,7 +8,7 @@
  */
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
-import { isError } from '../../base/errors/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
 import { adapterFile } from '../optional-module.ts'
 import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
 

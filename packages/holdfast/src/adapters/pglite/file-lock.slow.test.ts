@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { FileLock } from './file-lock.ts'
 
 const isInUseError = (pattern: RegExp) => (error: unknown) =>

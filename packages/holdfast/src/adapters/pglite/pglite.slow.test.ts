@@ -7,9 +7,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { type Database, openDatabase } from '../../db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { connectPglite } from './pglite.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -16,15 +16,12 @@
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Connection, ConnectionPool } from '../../db/index.ts'
-import {
-  type BorrowedSession,
-  devHooks,
-  nodeClock,
-  nodeTimers,
-  sleep,
-} from '../../base/world/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Connection, ConnectionPool } from '../../db/connection.ts'
+import { type BorrowedSession, devHooks } from '../../base/world/dev-hooks.ts'
+import { nodeClock, nodeTimers } from '../../base/world/node.ts'
+import { sleep } from '../../base/world/wait.ts'
 import { FileLock } from './file-lock.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import {

@@ -9,8 +9,9 @@
  */
 import { mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { nodeClock, nodeTimers, sleep } from '../../base/world/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../../base/world/node.ts'
+import { sleep } from '../../base/world/wait.ts'
 import { FileLock } from './file-lock.ts'
 import { createTemplate } from './engine.ts'
 import { pgliteVersion } from './locate-package.ts'

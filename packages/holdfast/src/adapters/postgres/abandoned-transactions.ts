@@ -15,7 +15,7 @@
  *
  * Rejected alternative: a Sync message after each statement. It starts the idle timeout, but can itself be lost.
  */
-import type { Statement } from '../../db/index.ts'
+import type { Statement } from '../../db/connection.ts'
 
 // $1 is the process ID that the client was given. Behind a pooler it is not the server's, so nothing is set.
 const KEEPALIVES_SQL = `

@@ -2,11 +2,12 @@
  * Keeps one connection of an application's `pg.Pool` checked out, so that its user never waits
  * behind the application's queries.
  */
-import { type ConnectionPool, SERVICE_SCHEMA_SQL } from '../../db/index.ts'
-import { withTimeout } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Rows } from '../../model/index.ts'
-import { nodeTimers } from '../../base/world/index.ts'
+import type { ConnectionPool } from '../../db/connection.ts'
+import { SERVICE_SCHEMA_SQL } from '../../db/framework-schema.ts'
+import { withTimeout } from '../../base/async/with-timeout.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Rows } from '../../model/executor.ts'
+import { nodeTimers } from '../../base/world/node.ts'
 import { DEFAULT_TYPES } from './driver-isolation.ts'
 
 /** The part of a `pg.PoolClient` that Holdfast uses. */

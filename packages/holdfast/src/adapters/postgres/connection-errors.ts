@@ -1,8 +1,9 @@
 /**
  * Says why a connection could not be opened, and how to fix that.
  */
-import { databaseError } from '../../db/index.ts'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
+import { databaseError } from '../../db/sqlstate.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
 
 /** The server, the database, the role or the pooler has reached its limit of connections. */
 export class ConnectionLimitError extends HoldfastError {}

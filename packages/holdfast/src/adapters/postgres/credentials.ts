@@ -3,7 +3,7 @@
  * open connections are not affected by a change.
  */
 import { readFile } from 'node:fs/promises'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** Replaces the user and the password of a database URL. */
 export interface DatabaseCredentials {

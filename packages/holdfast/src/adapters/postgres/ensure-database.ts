@@ -1,8 +1,9 @@
 /**
  * Finds and creates databases on a PostgreSQL server.
  */
-import { databaseError, sqlStateOf } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { databaseError } from '../../db/sqlstate.ts'
+import { sqlStateOf } from '../../db/migrations/migration-errors.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { CredentialsProvider } from './credentials.ts'

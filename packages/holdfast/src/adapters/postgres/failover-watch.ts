@@ -11,9 +11,9 @@
  *   F2. At most one probe is open at a time, and none while no connection is slow.
  *   F3. A connection to a server that has been replaced is not handed out again.
  */
-import { isServerError } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { nodeClock, nodeTimers } from '../../base/world/index.ts'
+import { isServerError } from '../../db/sqlstate.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../../base/world/node.ts'
 import type { PgConnection } from './connection.ts'
 
 /** A connection that has been in use or opening for this long causes probes. */

@@ -4,10 +4,10 @@
  * LISTEN succeeds on any database, and on the wrong one it silently receives nothing. Each new connection is therefore
  * compared with one of the pool.
  */
-import { withTimeout } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { nodeClock, nodeTimers } from '../../base/world/index.ts'
-import { databaseError } from '../../db/index.ts'
+import { withTimeout } from '../../base/async/with-timeout.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../../base/world/node.ts'
+import { databaseError } from '../../db/sqlstate.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, type ConnectionOptions, Connector } from './connector.ts'
 import { parseUrl } from './url.ts'

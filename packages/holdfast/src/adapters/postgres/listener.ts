@@ -9,9 +9,10 @@
  *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
  *       client has the server connection next. `listen-url.ts` connects past the pooler.
  */
-import { Wakeup } from '../../base/async/index.ts'
-import { qualify } from '../../db/index.ts'
-import { nodeTimers, sleep } from '../../base/world/index.ts'
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { qualify } from '../../db/framework-schema.ts'
+import { nodeTimers } from '../../base/world/node.ts'
+import { sleep } from '../../base/world/wait.ts'
 import type { PgConnection } from './connection.ts'
 
 /** The delay between connection attempts, in milliseconds. */

@@ -3,9 +3,9 @@
  *
  * A process takes at most half of them, so that its replacement can start during a deploy.
  */
-import { afterUnref } from '../../base/world/index.ts'
-import { POOL_SIZE_DEFAULT } from '../../db/index.ts'
-import type { Service } from '../../model/index.ts'
+import { afterUnref } from '../../base/world/node.ts'
+import { POOL_SIZE_DEFAULT } from '../../db/connection-share.ts'
+import type { Service } from '../../model/service.ts'
 import { type ConnectionOptions, Connector } from './connector.ts'
 
 /** Selects the connections that the server, the database and the role allow. A limit of -1 means none. */

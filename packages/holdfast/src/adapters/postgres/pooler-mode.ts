@@ -2,8 +2,8 @@
  * Reports whether a URL leads to a pooler, for diagnostics. Holdfast's behavior does not depend on
  * the pooler's mode.
  */
-import { CleanupStack } from '../../base/async/index.ts'
-import { databaseError } from '../../db/index.ts'
+import { CleanupStack } from '../../base/async/cleanup-stack.ts'
+import { databaseError } from '../../db/sqlstate.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
 import type { PostgresOptions } from './pool.ts'

@@ -5,9 +5,9 @@
  *   P1. At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
  *   P2. Slots are granted in the order of the requests. A caller that timed out never gets a slot.
  */
-import type { PoolUsage } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Timers } from '../../base/world/index.ts'
+import type { PoolUsage } from '../../db/connection.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Timers } from '../../base/world/world.ts'
 
 interface Waiter {
   readonly admit: () => void

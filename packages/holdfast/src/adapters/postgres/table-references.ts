@@ -3,7 +3,7 @@
  *
  * Source: PostgreSQL 18, the synopses of SELECT, INSERT, UPDATE, DELETE and MERGE.
  */
-import { tokensOf } from '../../db/index.ts'
+import { tokensOf } from '../../db/migrations/sql-script.ts'
 
 const NAME = /^["a-z_\x80-\uffff]/
 

@@ -5,8 +5,8 @@
  * unless they already exist where that other path leads, as they do after version 0.2, which ignored the parameter.
  */
 import { escapeIdentifier } from 'pg'
-import { assert } from '../../base/errors/index.ts'
-import { SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../../db/framework-schema.ts'
 import type { PgConnection } from './connection.ts'
 
 /** How to connect with a URL that has the parameter. */

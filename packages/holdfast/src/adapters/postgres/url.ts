@@ -5,7 +5,8 @@
  *   U1. No error or description contains a part of the password, even if it was not percent-encoded.
  */
 import { type ConnectionOptions, parse } from 'pg-connection-string'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
 
 /** Splits a URL into the scheme with the authority, the path, and the rest. */
 const PARTS = /^([^/?#]*(?:\/\/[^/?#]*)?)([^?#]*)(.*)$/s

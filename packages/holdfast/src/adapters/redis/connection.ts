@@ -10,7 +10,8 @@
  */
 import { once } from 'node:events'
 import * as redis from '@redis/client'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
 
 /** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000

@@ -5,7 +5,7 @@
  * Source: the Redis documentation on persistence and replication. The append-only file is flushed
  * once per second, and replication is asynchronous.
  */
-import type { BrokerGuarantees } from '../../model/index.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
 
 /**
  * How long a message ID is retained for deduplication. This is longer than any delivery attempt of

@@ -5,8 +5,8 @@
  * therefore has its own selector, and only the producer's includes XADD. Redis also checks the
  * commands that a script runs.
  */
-import { defaultBrokerPrefix } from '../../events/index.ts'
-import type { System } from '../../model/index.ts'
+import { defaultBrokerPrefix } from '../../events/broker/broker-prefix.ts'
+import type { System } from '../../model/system.ts'
 import { edgePrefix } from './names.ts'
 
 /** Removes the user's earlier permissions, but not its passwords. */

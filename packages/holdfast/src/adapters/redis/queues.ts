@@ -10,12 +10,15 @@
  *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
  *       restart and `acceptDataLoss` is not set.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../../events/index.ts'
-import { type Partition, PARTITIONS } from '../../execution/outbox/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
-import { sleep, uuid, type World } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../../events/broker/queues.ts'
+import { type Partition, PARTITIONS } from '../../execution/outbox/partition.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import type { EventEdge } from '../../model/system.ts'
+import { sleep } from '../../base/world/wait.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
 import { edgePrefix } from './names.ts'

@@ -3,8 +3,10 @@
  *
  * @see docs/operate/brokers.md for its guarantees and limitations.
  */
-import { type BrokerFactory, createQueuedBroker, defaultBrokerPrefix } from '../../events/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import type { BrokerFactory } from '../../events/broker/broker.ts'
+import { createQueuedBroker } from '../../events/broker/queued-broker.ts'
+import { defaultBrokerPrefix } from '../../events/broker/broker-prefix.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { RedisQueues } from './queues.ts'
 
 /** Connection settings and storage limits for the Redis broker. */

@@ -5,10 +5,10 @@
  * Invariant E1: a body is returned in full or rejected. Otherwise two different requests would look the same.
  */
 import { hash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { hasMethods, invoke, member } from '../../db/index.ts'
-import { isRepresentableAsJson } from '../../model/serialization/index.ts'
-import { isJson } from '../../rpc/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { hasMethods, invoke, member } from '../../db/sql-clients/members.ts'
+import { isRepresentableAsJson } from '../../model/serialization/json.ts'
+import { isJson } from '../../rpc/protocol/headers.ts'
 
 /** A response as it is stored and sent. Header names are in lowercase. */
 export interface SerializedResponse {

@@ -6,9 +6,11 @@
  *   C1. A request scans at most one range of the inbox, and waits for no row.
  *   C2. A route scans after its own commit, and never fails because of that.
  */
-import { nodeClock, nodeRandom, randomInteger } from '../../base/world/index.ts'
-import { type Executor, inFrameworkSchema } from '../../db/index.ts'
-import { countInboxRanges, purgeUnlockedInboxRange } from '../../events/index.ts'
+import { nodeClock, nodeRandom } from '../../base/world/node.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { Executor } from '../../db/connection.ts'
+import { inFrameworkSchema } from '../../db/framework-schema.ts'
+import { countInboxRanges, purgeUnlockedInboxRange } from '../../events/envelope/retention.ts'
 
 /** A range holds at least 500 rows, so cleanup keeps up once a fifth of them have expired. */
 const REQUESTS_PER_SCAN = 100

@@ -11,29 +11,27 @@
  * Source: IETF draft-ietf-httpapi-idempotency-key-header.
  */
 import { unescape } from 'node:querystring'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
-import {
-  type ClientHandle,
-  type Database,
-  type Executor,
-  hasMethods,
-  toExecutor,
-  transactThrough,
-} from '../../db/index.ts'
-import {
-  type Claim,
-  executeOnce,
-  fingerprint,
-  ONCE_SCOPE,
-  slowFingerprint,
-  tryClaimKey,
-  whenKeyIsFree,
-} from '../../execution/index.ts'
-import { assertKnownOptions, type TransactionOf, unchecked } from '../../model/index.ts'
-import { holdsSecret, isRepresentableAsJson } from '../../model/serialization/index.ts'
-import { header, problemReply, readEventId, readKey, SlowHashQueue } from '../../rpc/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import type { ClientHandle, Database } from '../../db/database.ts'
+import type { Executor } from '../../db/connection.ts'
+import { hasMethods } from '../../db/sql-clients/members.ts'
+import { toExecutor } from '../../db/sql-clients/executor.ts'
+import { transactThrough } from '../../db/sql-clients/client-transaction.ts'
+import { type Claim, tryClaimKey } from '../../execution/inbox.ts'
+import { executeOnce, ONCE_SCOPE } from '../../execution/external-transaction.ts'
+import { fingerprint, slowFingerprint } from '../../execution/fingerprint.ts'
+import { whenKeyIsFree } from '../../execution/key-wait.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type { TransactionOf } from '../../model/own-client.ts'
+import { unchecked } from '../../model/unchecked.ts'
+import { holdsSecret } from '../../model/serialization/secrets.ts'
+import { isRepresentableAsJson } from '../../model/serialization/json.ts'
+import { header } from '../../rpc/protocol/headers.ts'
+import { problemReply } from '../../rpc/protocol/problem-details.ts'
+import { readEventId, readKey } from '../../rpc/protocol/idempotency-key.ts'
+import { SlowHashQueue } from '../../rpc/server/slow-hash-queue.ts'
 import { type Exchange, type SerializedResponse, toExchange } from './exchange.ts'
 import { KeyCleanup } from './key-cleanup.ts'
 import { type RouteResponse, serializeResponse } from './route-response.ts'

@@ -3,8 +3,8 @@
  * stored response that cannot be sent would fail every retry.
  */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { hasMethods } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { hasMethods } from '../../db/sql-clients/members.ts'
 import type { Exchange, SerializedResponse } from './exchange.ts'
 
 /** The response of an idempotent route. */

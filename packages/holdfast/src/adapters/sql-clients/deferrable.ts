@@ -1,5 +1,5 @@
 /** Checks the argument of a query builder's `defer`. */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** @throws HF_HANDLER_FAILED (effect none) if `query` lacks the method that compiles it. */
 export function assertDeferrable(query: unknown, method: string, example: string): void {

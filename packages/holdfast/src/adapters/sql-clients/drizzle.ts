@@ -13,15 +13,16 @@ import {
   type NodePgClient,
   type NodePgDatabase,
 } from 'drizzle-orm/node-postgres'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { NO_ROWS, type RunStatement, toPgQuery } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { NO_ROWS } from '../../db/connection.ts'
+import { type RunStatement, toPgQuery } from '../../db/pg-query.ts'
+import { assertKnownOptions } from '../../model/options.ts'
 import {
-  assertKnownOptions,
   DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
   type HandlerExecutor,
-} from '../../model/index.ts'
+} from '../../model/executor.ts'
 import { assertDeferrable } from './deferrable.ts'
 
 /** Options for a service database whose handlers use Drizzle. `schema`, `casing` and `logger` are Drizzle's own. */

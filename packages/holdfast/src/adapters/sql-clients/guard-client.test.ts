@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { openDatabase } from '../../db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { guardClient } from './guard-client.ts'
 

@@ -12,7 +12,7 @@
  * copy of `pg` in the process.
  */
 import pg from 'pg'
-import { assertOutsideTransaction, currentTransaction } from '../../db/index.ts'
+import { assertOutsideTransaction, currentTransaction } from '../../db/transaction-context.ts'
 
 let isPatched = false
 let isGuarded = false

@@ -21,15 +21,15 @@ import {
   type QueryResult,
   type RawBuilder,
 } from 'kysely'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions } from '../../model/options.ts'
 import {
-  assertKnownOptions,
   DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
   type HandlerExecutor,
   type SqlExecutor,
-} from '../../model/index.ts'
+} from '../../model/executor.ts'
 import { assertDeferrable } from './deferrable.ts'
 
 /** The `tx` of a handler that uses Kysely. */

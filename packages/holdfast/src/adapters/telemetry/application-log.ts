@@ -2,8 +2,8 @@
  * Writes log lines with the application's logger. Libraries disagree about the order of a message and its fields, so
  * each is recognized by its methods.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { LogListener, LogRecord } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { LogListener, LogRecord } from '../../telemetry/log.ts'
 import { toLineFields } from './stdout-log.ts'
 
 /**

@@ -1,15 +1,12 @@
 /**
  * Passes errors to the application's `onError`, which usually sends them to an error tracker.
  */
-import { type Code, isHoldfastError } from '../../base/errors/index.ts'
-import { nodeClock } from '../../base/world/index.ts'
-import {
-  createLogFilter,
-  createLogger,
-  type ErrorEvent,
-  type FailedWork,
-  type LogSink,
-} from '../../telemetry/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { nodeClock } from '../../base/world/node.ts'
+import { createLogFilter } from '../../telemetry/event-log.ts'
+import { createLogger, type LogSink } from '../../telemetry/logger.ts'
+import type { ErrorEvent, FailedWork } from '../../telemetry/events.ts'
 
 /** Says where an error has occurred. It has the fields of `FailedWork` for a job, schedule, run or event. */
 export interface ErrorContext extends Partial<FailedWork> {

@@ -1,21 +1,16 @@
 /**
  * Sets up the traces and logs of a process from its environment.
  */
-import { readRelease } from '../../host/index.ts'
-import type { Environment } from '../../model/index.ts'
-import {
-  type ErrorEvent,
-  LocalTracer,
-  type LogListener,
-  type LogRecord,
-  type LogSink,
-  type SpanListener,
-  type TelemetryListener,
-  type Tracer,
-  withEventLog,
-  writeRecord,
-} from '../../telemetry/index.ts'
-import { nodeClock, nodeRandom } from '../../base/world/index.ts'
+import { readRelease } from '../../host/config/admin-config.ts'
+import type { Environment } from '../../model/dependency.ts'
+import type { ErrorEvent, TelemetryListener } from '../../telemetry/events.ts'
+import { LocalTracer } from '../../telemetry/local-tracer.ts'
+import type { LogListener, LogRecord } from '../../telemetry/log.ts'
+import { type LogSink, writeRecord } from '../../telemetry/logger.ts'
+import type { SpanListener } from '../../telemetry/span.ts'
+import type { Tracer } from '../../telemetry/tracer.ts'
+import { withEventLog } from '../../telemetry/event-log.ts'
+import { nodeClock, nodeRandom } from '../../base/world/node.ts'
 import { type ApplicationLogger, createApplicationLog } from './application-log.ts'
 import { findRegistrations } from './application-sdk.ts'
 import { createErrorHook, type ErrorListener } from './error-hook.ts'

@@ -3,22 +3,12 @@
  * registered, which then supplies the IDs, samples and exports. Otherwise it uses a fallback.
  */
 import type * as OpenTelemetry from '@opentelemetry/api'
-import {
-  currentContext,
-  isSampled,
-  isSpan,
-  isUndecided,
-  LocalSpan,
-  type Span,
-  type SpanAttributes,
-  type SpanDetails,
-  type SpanKind,
-  type SpanOrigin,
-  type SpanOutput,
-  type Trace,
-  type Tracer,
-} from '../../telemetry/index.ts'
-import { nodeClock } from '../../base/world/index.ts'
+import { currentContext } from '../../telemetry/context.ts'
+import { isSampled, isUndecided, type Trace } from '../../telemetry/trace-context.ts'
+import { isSpan, type Span, type SpanDetails, type Tracer } from '../../telemetry/tracer.ts'
+import { LocalSpan, type SpanOrigin, type SpanOutput } from '../../telemetry/local-tracer.ts'
+import type { SpanAttributes, SpanKind } from '../../telemetry/span.ts'
+import { nodeClock } from '../../base/world/node.ts'
 import { findRegistrations, type Registrations } from './application-sdk.ts'
 import {
   ACTIVE_SPAN,

@@ -1,9 +1,11 @@
 /**
  * Reads the settings of logs, traces and metrics from the environment.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Environment } from '../../model/index.ts'
-import { LOG_LEVELS, type LogLevel, type Sampling } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Environment } from '../../model/dependency.ts'
+import { LOG_LEVELS } from '../../telemetry/logger.ts'
+import type { LogLevel } from '../../telemetry/log.ts'
+import type { Sampling } from '../../telemetry/local-tracer.ts'
 
 /** The validated settings of logs and traces. */
 export interface TelemetrySettings {

@@ -7,8 +7,8 @@
  */
 import { hostname } from 'node:os'
 import type { DestinationStream, Logger } from 'pino'
-import type { LogRecord } from '../../telemetry/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
+import type { LogRecord } from '../../telemetry/log.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
 
 /** The number of lines that are kept while pino is loading. */
 const PENDING_LINES_MAX = 1_000

@@ -1,7 +1,7 @@
 /**
  * Limits how often problems are reported, because an unauthenticated client can cause them at will.
  */
-import { nodeClock } from '../../base/world/index.ts'
+import { nodeClock } from '../../base/world/node.ts'
 
 const WINDOW_MS = 60_000
 const ALERTS_PER_WINDOW_MAX = 20

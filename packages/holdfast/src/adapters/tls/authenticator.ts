@@ -10,9 +10,9 @@
  */
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
-import { escapeText } from '../../base/errors/index.ts'
-import type { ServiceIdentities } from '../../policy/index.ts'
-import { nodeClock } from '../../base/world/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import type { ServiceIdentities } from '../../policy/service-identity.ts'
+import { nodeClock } from '../../base/world/node.ts'
 import type { VerifiedPeer } from '../http/verified-peer.ts'
 import {
   type PresentedCertificate,

@@ -4,7 +4,7 @@
  * Pools are separate per callee, so that a connection that was verified for one service is never
  * used for another one at the same address.
  */
-import type { OutgoingRequest, WireResponse } from '../../base/world/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../base/world/network.ts'
 import type { Connector } from '../http/connector.ts'
 import { createSender, type Sender } from '../http/network.ts'
 

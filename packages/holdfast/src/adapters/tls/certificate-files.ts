@@ -15,8 +15,10 @@
 import { createPrivateKey, type X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
-import { formatTimestamp, nodeClock } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { nodeClock } from '../../base/world/node.ts'
 import { parseCertificates, spiffeIdOf, trustedUntilMs } from './certificate-chain.ts'
 
 /** The paths of the PEM files. */

@@ -9,7 +9,7 @@
  */
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
-import { afterIo, nodeClock, nodeTimers } from '../../base/world/index.ts'
+import { afterIo, nodeClock, nodeTimers } from '../../base/world/node.ts'
 import type { Connector } from '../http/connector.ts'
 import { createSharedLookup } from '../http/dns-lookup.ts'
 import type { Authenticator } from './authenticator.ts'

@@ -9,23 +9,23 @@
  *   M3. Replacing a valid certificate with another valid one fails no request.
  */
 import type { RequestListener, Server } from 'node:http'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { assertKnownOptions } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions } from '../../model/options.ts'
 import {
   describeInvalidIdentities,
   type IdentityOptions,
   ServiceIdentities,
-} from '../../policy/index.ts'
-import { header } from '../../rpc/index.ts'
-import {
-  type Address,
-  afterUnref,
-  type Listener,
-  type Network,
-  type OutgoingRequest,
-  type WireHandler,
-  type WireResponse,
-} from '../../base/world/index.ts'
+} from '../../policy/service-identity.ts'
+import { header } from '../../rpc/protocol/headers.ts'
+import type {
+  Address,
+  Listener,
+  OutgoingRequest,
+  WireHandler,
+  WireResponse,
+} from '../../base/world/network.ts'
+import { afterUnref } from '../../base/world/node.ts'
+import type { Network } from '../../base/world/world.ts'
 import { httpNetwork } from '../http/network.ts'
 import { listen } from '../http/server.ts'
 import { verifiedPeers } from '../http/verified-peer.ts'

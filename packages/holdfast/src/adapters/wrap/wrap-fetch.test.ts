@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { type Fetch, type FetchPolicy, wrapFetch } from './wrap-fetch.ts'
 

@@ -18,30 +18,22 @@
  *   F5. An invalid request, such as one with a relative URL, fails as it does without the wrapper
  *       and does not count against the upstream.
  */
-import {
-  classifyHttpError,
-  classifyResponse,
-  type ErrorClassification,
-  classifyStatus,
-  wrapFunctions,
-  type WrapOptions,
-} from '../../rpc/index.ts'
-import { assert, HoldfastError, isError } from '../../base/errors/index.ts'
-import {
-  assertKnownOptions,
-  command,
-  type Concurrency,
-  contract,
-  type Criticality,
-  edge,
-  query,
-  unchecked,
-  type Attempts,
-  type BreakerOption,
-} from '../../model/index.ts'
-import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../base/world/index.ts'
+import { classifyHttpError } from '../../rpc/client/classify-http-error.ts'
+import { classifyResponse } from '../../rpc/protocol/retry-hints.ts'
+import { classifyStatus, type ErrorClassification } from '../../rpc/protocol/status.ts'
+import { wrapFunctions, type WrapOptions } from '../../rpc/client/wrap.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import { command, contract, query } from '../../model/contract.ts'
+import type { BreakerOption, Concurrency } from '../../model/policy.ts'
+import type { Criticality } from '../../model/criticality.ts'
+import { type Attempts, edge } from '../../model/edge.ts'
+import { unchecked } from '../../model/unchecked.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../base/world/node.ts'
 import { applicationTracer } from '../telemetry/joining-tracer.ts'
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 
 /** Any function with the signature of `fetch`. */
 export type Fetch = (input: string | URL | Request, init?: RequestInit) => Promise<Response>

@@ -2,17 +2,19 @@
  * Applies the policies of an edge to ordinary functions, for programs that use no other part of
  * Holdfast.
  */
-import { type FunctionsOf, type Wrapped, wrapFunctions, type WrapOptions } from '../../rpc/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { serviceCreating } from '../../host/index.ts'
 import {
-  type Callable,
-  type Contract,
-  type DependencyContext,
-  type Edge,
-  invalidDeclaration,
-} from '../../model/index.ts'
-import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../base/world/index.ts'
+  type FunctionsOf,
+  wrapFunctions,
+  type WrapOptions,
+  type Wrapped,
+} from '../../rpc/client/wrap.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { serviceCreating } from '../../host/dependencies.ts'
+import type { Callable, Edge } from '../../model/edge.ts'
+import type { Contract } from '../../model/contract.ts'
+import type { DependencyContext } from '../../model/dependency.ts'
+import { invalidDeclaration } from '../../model/options.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../base/world/node.ts'
 import { applicationTracer } from '../telemetry/joining-tracer.ts'
 
 /**

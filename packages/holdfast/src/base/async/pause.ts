@@ -1,7 +1,8 @@
 /**
  * A sleep that reports an abort as a result instead of an error.
  */
-import { sleep, type World } from '../world/index.ts'
+import { sleep } from '../world/wait.ts'
+import type { World } from '../world/world.ts'
 
 /** Waits for `ms`. Returns false if the signal aborts first. */
 export async function pause(world: World, ms: number, signal: AbortSignal): Promise<boolean> {

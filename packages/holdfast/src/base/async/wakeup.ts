@@ -6,8 +6,8 @@
  *   M1. A signal is never lost. If no wait is in progress, it ends the next wait immediately.
  *   M2. There is at most one waiter at a time.
  */
-import { assert } from '../errors/index.ts'
-import type { Timers } from '../world/index.ts'
+import { assert } from '../errors/assert.ts'
+import type { Timers } from '../world/world.ts'
 
 /** A wakeup signal that stores at most one pending notification. */
 export class Wakeup {

@@ -1,7 +1,7 @@
 /**
  * Bounds the wait for work that cannot be canceled.
  */
-import type { Timers } from '../world/index.ts'
+import type { Timers } from '../world/world.ts'
 
 /** Settles like `work`, or rejects with the created error after `timeoutMs`. */
 export function withTimeout<T>(

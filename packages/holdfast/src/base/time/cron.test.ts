@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseDateMs } from '../world/index.ts'
+import { parseDateMs } from '../world/timestamp.ts'
 import { CronSlots } from './cron.ts'
 
 const MINUTE = 60_000

@@ -8,8 +8,10 @@
  * with a single time of day, and would skip or repeat the 02:00 of `0 2,14 * * *`.
  */
 import { Cron, CronPattern } from 'croner'
-import { assert, HoldfastError, isError } from '../errors/index.ts'
-import { toDate } from '../world/index.ts'
+import { assert } from '../errors/assert.ts'
+import { HoldfastError } from '../errors/error.ts'
+import { isError } from '../errors/is-error.ts'
+import { toDate } from '../world/timestamp.ts'
 import { Slots } from './slots.ts'
 import { TimeZone } from './time-zone.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Clock } from '../world/index.ts'
+import type { Clock } from '../world/world.ts'
 import { Deadline } from './deadline.ts'
 
 function clockAt(start: number): Clock & { nowMs: number } {

@@ -10,7 +10,7 @@
  *
  * Source: gRPC's relative deadlines. Finagle's absolute deadlines were rejected (ADR 0015).
  */
-import type { Clock } from '../world/index.ts'
+import type { Clock } from '../world/world.ts'
 
 /** An immutable point in time after which an operation should be abandoned. */
 export class Deadline {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../errors/error.ts'
 import { type Duration, durationMs } from './duration.ts'
 
 test('a duration is converted to milliseconds according to its unit', () => {

@@ -1,7 +1,7 @@
 /**
  * Human-readable durations: a number followed by a unit, checked at compile time.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../errors/error.ts'
 
 /**
  * A duration such as `'800ms'`, `'3s'`, `'10m'`, `'24h'` or `'7d'`. A number without a unit does

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../errors/index.ts'
+import { isHoldfastError } from '../errors/error.ts'
 import {
   compareHlc,
   HybridClock,

@@ -21,8 +21,8 @@
  * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). The rejection follows
  * CockroachDB's `hlc.UpdateAndCheckMaxOffset`.
  */
-import { HoldfastError } from '../errors/index.ts'
-import type { Clock, Random } from '../world/index.ts'
+import { HoldfastError } from '../errors/error.ts'
+import type { Clock, Random } from '../world/world.ts'
 
 /** An HLC timestamp: milliseconds since the Unix epoch, and a counter within that millisecond. */
 export interface HlcTimestamp {

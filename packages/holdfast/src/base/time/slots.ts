@@ -6,7 +6,7 @@
  *       after its argument, wherever the search starts.
  *   N2. The work to find the most recent slots grows with the logarithm of the period searched.
  */
-import { HoldfastError } from '../errors/index.ts'
+import { HoldfastError } from '../errors/error.ts'
 
 const BACKFILL_SLOTS_MAX = 1_000
 

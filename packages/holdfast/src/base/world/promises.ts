@@ -2,7 +2,7 @@
  * What running a workflow's function needs from the event loop. None of it lets a timer or I/O run.
  */
 import { type HookCallbacks, promiseHooks } from 'node:v8'
-import { isError } from '../errors/index.ts'
+import { isError } from '../errors/is-error.ts'
 
 /** Resolves when no microtask is left. A tick that a microtask has queued runs only then. */
 export async function drainMicrotasks(): Promise<void> {

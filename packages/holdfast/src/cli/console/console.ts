@@ -1,10 +1,12 @@
 /**
  * Implements `holdfast console` for the database of `DATABASE_URL`.
  */
-import { httpNetwork } from '../../adapters/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { nodeRandom, randomHex } from '../../base/world/index.ts'
-import { DatabaseBackend, serveLocalConsole } from '../../console/index.ts'
+import { httpNetwork } from '../../adapters/http/network.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { nodeRandom } from '../../base/world/node.ts'
+import { randomHex } from '../../base/world/random.ts'
+import { DatabaseBackend } from '../../console/database-backend.ts'
+import { serveLocalConsole } from '../../console/local-server.ts'
 import { userName } from '../operations/author.ts'
 import { paint, print, printJson } from '../output.ts'
 

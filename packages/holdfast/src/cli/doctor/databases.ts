@@ -1,29 +1,29 @@
 /**
  * Runs the checks of `holdfast doctor` on the database of each service.
  */
+import { connectionsPerInstance } from '../../adapters/postgres/pool-size.ts'
+import { connectPostgres } from '../../adapters/postgres/pool.ts'
+import { detectPoolerMode } from '../../adapters/postgres/pooler-mode.ts'
+import { findListenProblem } from '../../adapters/postgres/listen-url.ts'
 import {
-  connectionsPerInstance,
-  connectPostgres,
-  detectPoolerMode,
-  findListenProblem,
   fitPoolSizeOf,
   listenUrlOf,
   postgresOptionsOf,
   replicaOptionsOf,
-} from '../../adapters/index.ts'
-import {
-  type Database,
-  type Distribution,
-  distributionOf,
-  findNonAtomicWrites,
-  openDatabase,
-  verifySearchPath,
-} from '../../db/index.ts'
-import type { Config } from '../../host/index.ts'
-import { type Service, type System, WORKER } from '../../model/index.ts'
-import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+} from '../../adapters/node.ts'
+import type { Database } from '../../db/database.ts'
+import { type Distribution, distributionOf } from '../../db/distribution.ts'
+import { findNonAtomicWrites } from '../../db/atomic-commit.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import { verifySearchPath } from '../../db/schema-owner.ts'
+import type { Config } from '../../host/config/config.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import { WORKER } from '../../model/worker.ts'
+import type { Clock } from '../../base/world/world.ts'
+import { nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { featureTablesOf } from '../project/features.ts'
-import { isStoredSystem } from '../../console/index.ts'
+import { isStoredSystem } from '../../console/stored-system.ts'
 import {
   type CheckResult,
   fail,

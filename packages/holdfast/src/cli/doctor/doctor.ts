@@ -2,11 +2,12 @@
  * The `holdfast doctor` command, which checks a deployment against its declarations. It changes
  * nothing, and each check has a time limit (docs/operate/doctor.md).
  */
-import { inspectCertificate } from '../../adapters/index.ts'
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { assertPortsAreProtected } from '../../host/index.ts'
-import { listDirectTargets, type System } from '../../model/index.ts'
-import { nodeClock } from '../../base/world/index.ts'
+import { inspectCertificate } from '../../adapters/inspect.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertPortsAreProtected } from '../../host/config/security-config.ts'
+import { listDirectTargets, type System } from '../../model/system.ts'
+import { nodeClock } from '../../base/world/node.ts'
 import { paint, print, printJson } from '../output.ts'
 import { projectConfig } from '../project/load-system.ts'
 import { loadOrReadSystem } from '../project/read-system.ts'

@@ -4,10 +4,10 @@
  * A member that has lost the quorum still lists all members and serves serializable reads. A
  * linearizable read succeeds only if the leader reaches a majority, and changes nothing.
  */
-import { httpNetwork } from '../../adapters/index.ts'
-import type { EtcdOptions } from '../../host/index.ts'
-import { EtcdClient, fieldOf } from '../../adapters/index.ts'
-import { nodeTimers } from '../../base/world/index.ts'
+import { httpNetwork } from '../../adapters/http/network.ts'
+import type { EtcdOptions } from '../../host/config/etcd-config.ts'
+import { EtcdClient, fieldOf } from '../../adapters/etcd/client.ts'
+import { nodeTimers } from '../../base/world/node.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, type Verdict } from './check.ts'
 
 /** Reads through each endpoint. */

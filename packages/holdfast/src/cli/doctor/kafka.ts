@@ -1,11 +1,13 @@
 /**
  * Checks the replication, elections and retention of a service's Kafka topics.
  */
-import { findRisks, findUnsafeSettings, inspectKafka, listTopics } from '../../adapters/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import { defaultBrokerPrefix } from '../../events/index.ts'
-import { type KafkaConfig, parseKafkaUrl } from '../../host/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { findRisks, findUnsafeSettings, listTopics } from '../../adapters/kafka/topics.ts'
+import { inspectKafka } from '../../adapters/inspect.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { defaultBrokerPrefix } from '../../events/broker/broker-prefix.ts'
+import { type KafkaConfig, parseKafkaUrl } from '../../host/config/kafka-config.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import {
   type CheckResult,
   fail,

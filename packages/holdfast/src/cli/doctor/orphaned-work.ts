@@ -1,11 +1,13 @@
 /**
  * The check of `holdfast doctor` for due work that no live worker declares.
  */
-import type { Database } from '../../db/index.ts'
-import { eventOrphans } from '../../events/index.ts'
-import { findOrphanedWork } from '../../execution/work/index.ts'
-import { hasWorkerTable, JOB_ORPHANS } from '../../features/jobs/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import { eventOrphans } from '../../events/relay/orphans.ts'
+import { findOrphanedWork } from '../../execution/work/orphans.ts'
+import { hasWorkerTable } from '../../features/jobs/live-workers.ts'
+import { JOB_ORPHANS } from '../../features/jobs/orphans.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import { fail, pass, unknown, type Verdict } from './check.ts'
 import { readRow } from './read-rows.ts'
 

@@ -1,9 +1,11 @@
 /**
  * Checks that each replica of a service follows its primary, and can honor position tokens.
  */
-import { connectPostgres } from '../../adapters/index.ts'
-import { findMismatch, identifyServer, type ServerState } from '../../features/replicas/index.ts'
-import { type Clock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { connectPostgres } from '../../adapters/postgres/pool.ts'
+import { findMismatch, identifyServer } from '../../features/replicas/server-probe.ts'
+import type { ServerState } from '../../features/replicas/server-state.ts'
+import type { Clock } from '../../base/world/world.ts'
+import { nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import {
   type CheckResult,
   fail,

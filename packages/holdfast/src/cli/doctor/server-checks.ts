@@ -1,17 +1,14 @@
 /**
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
-import {
-  type Database,
-  type FeatureTables,
-  findUnusableTables,
-  inspectPrivileges,
-  restoreStatus,
-} from '../../db/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { serviceMigrationStatus } from '../../host/index.ts'
-import type { Service } from '../../model/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { FeatureTables } from '../../db/migrations/framework-migrations.ts'
+import { findUnusableTables, inspectPrivileges } from '../../db/migrations/privileges.ts'
+import { restoreStatus } from '../../db/restore.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { serviceMigrationStatus } from '../../host/migrations.ts'
+import type { Service } from '../../model/service.ts'
+import type { Clock } from '../../base/world/world.ts'
 import { formatDuration } from '../format.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'

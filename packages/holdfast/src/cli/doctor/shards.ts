@@ -1,20 +1,21 @@
 /**
  * The checks of `holdfast doctor` that concern all shards of a service together.
  */
-import { connectPostgres, postgresOptionsOf } from '../../adapters/index.ts'
-import { openDatabase } from '../../db/index.ts'
-import type { Config } from '../../host/index.ts'
-import type { Service, Sharding } from '../../model/index.ts'
-import { listMoves } from '../../features/sharding/moves/index.ts'
+import { connectPostgres } from '../../adapters/postgres/pool.ts'
+import { postgresOptionsOf } from '../../adapters/node.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import type { Config } from '../../host/config/config.ts'
+import type { Service } from '../../model/service.ts'
+import type { Sharding } from '../../model/sharding/sharding-options.ts'
+import { listMoves } from '../../features/sharding/moves/move-store.ts'
+import { checkShards, type ShardDatabase } from '../../features/sharding/routing/membership.ts'
 import {
-  checkShards,
   findKeyColumnProblems,
   findUndeclaredTables,
-  readOwnership,
-  type ShardDatabase,
-} from '../../features/sharding/routing/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
+} from '../../features/sharding/routing/table-check.ts'
+import { readOwnership } from '../../features/sharding/routing/ownership.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import {
   type CheckResult,
   fail,

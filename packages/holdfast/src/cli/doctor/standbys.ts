@@ -4,8 +4,9 @@
  * Every role sees the names of the connected standbys, which can prove that too few are connected.
  * Only their state proves that there are enough, and it is hidden without `pg_read_all_stats`.
  */
-import { type Database, INSPECT_QUORUM, type QuorumStatus } from '../../db/index.ts'
-import type { Durability } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import { INSPECT_QUORUM, type QuorumStatus } from '../../db/quorum/quorum-sql.ts'
+import type { Durability } from '../../model/executor.ts'
 import { fail, pass, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'
 

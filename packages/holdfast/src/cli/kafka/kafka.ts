@@ -1,7 +1,8 @@
 /**
  * The `holdfast kafka` commands. They use only the services' databases.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'

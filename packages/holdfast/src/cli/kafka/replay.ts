@@ -1,21 +1,26 @@
 /**
  * The `holdfast kafka replay` command, which runs a time range through one subscription again.
  */
-import { listTopics, loadKafkaHistory } from '../../adapters/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { listTopics } from '../../adapters/kafka/topics.ts'
+import { loadKafkaHistory } from '../../adapters/inspect.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { formatTimestamp, parseDateMs } from '../../base/world/timestamp.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { uuid } from '../../base/world/random.ts'
+import { auditStatement } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
 import {
-  formatTimestamp,
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-  parseDateMs,
-  uuid,
-} from '../../base/world/index.ts'
-import { auditStatement, type Database } from '../../db/index.ts'
-import { assertNoneWaits, replay, type ReplayedEvent, selectReplayed } from '../../events/index.ts'
-import { type Position, TopicPositions } from '../../features/kafka/index.ts'
-import { type KafkaAddress, parseKafkaUrl } from '../../host/index.ts'
-import type { Service, Subscription, System } from '../../model/index.ts'
+  assertNoneWaits,
+  replay,
+  type ReplayedEvent,
+  selectReplayed,
+} from '../../events/broker/replay.ts'
+import { type Position, TopicPositions } from '../../features/kafka/positions.ts'
+import { type KafkaAddress, parseKafkaUrl } from '../../host/config/kafka-config.ts'
+import type { Service } from '../../model/service.ts'
+import type { Subscription } from '../../model/subscription.ts'
+import type { System } from '../../model/system.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { print, printJson } from '../output.ts'

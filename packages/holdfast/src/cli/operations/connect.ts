@@ -2,19 +2,22 @@
  * Runs operator actions for the commands: directly on a service's databases, which needs no running
  * instance, or through the admin port of the `holdfast dev` that has the embedded databases open.
  */
-import { httpNetwork, nodeWorld, replicationUrlOf } from '../../adapters/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { httpNetwork } from '../../adapters/http/network.ts'
+import { nodeWorld, replicationUrlOf } from '../../adapters/node.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { FEATURES, type OperationResults } from '../../features/index.ts'
-import { ShardOperator } from '../../features/sharding/rebalancing/index.ts'
-import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
-import { registerOperations, runOperation } from '../../host/admin/index.ts'
-import type { Config } from '../../host/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { ShardOperator } from '../../features/sharding/rebalancing/operator.ts'
+import type { ShardDatabase } from '../../features/sharding/routing/membership.ts'
+import { registerOperations, runOperation } from '../../host/admin/registry.ts'
+import type { Config } from '../../host/config/config.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import { localServices, withShardDatabases } from '../project/databases.ts'
 import { readDevAdminFile } from './dev-admin-file.ts'
 import { connectToInstance, type RunOperation } from './remote.ts'
 import { projectConfig } from '../project/load-system.ts'
-import { assertHasCodeFor } from '../../console/index.ts'
+import { assertHasCodeFor } from '../../console/stored-system.ts'
 
 const REGISTRY = registerOperations(FEATURES)
 

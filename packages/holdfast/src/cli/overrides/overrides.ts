@@ -1,17 +1,19 @@
 /**
  * The `holdfast overrides` commands.
  */
-import { escapeText } from '../../base/errors/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
 import {
   listOverrideTargets,
-  NO_EXPIRY_MS,
   type OverrideTarget,
   serviceOfTarget,
-} from '../../host/index.ts'
+} from '../../host/overrides/targets.ts'
+import { NO_EXPIRY_MS } from '../../host/overrides/store.ts'
 import { FEATURES } from '../../features/index.ts'
-import { jobOperation, type Service, type System } from '../../model/index.ts'
-import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/index.ts'
+import { jobOperation } from '../../model/jobs/job.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/overrides.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'

@@ -2,21 +2,19 @@
  * Opens the database of each local service in turn, for commands that inspect or migrate them.
  * Other services are skipped, because their databases may not be configured.
  */
-import { connectService, missingDatabaseError } from '../../adapters/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Config } from '../../host/index.ts'
-import type { Service, System } from '../../model/index.ts'
-import {
-  claimSchema,
-  type ConnectionPool,
-  type Database,
-  explainStandbyWait,
-  openDurableDatabase,
-  verifyFrameworkVersion,
-  verifySearchPath,
-} from '../../db/index.ts'
-import type { ShardDatabase } from '../../features/sharding/routing/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { connectService, missingDatabaseError } from '../../adapters/node.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { Config } from '../../host/config/config.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import { claimSchema, verifySearchPath } from '../../db/schema-owner.ts'
+import type { ConnectionPool } from '../../db/connection.ts'
+import type { Database } from '../../db/database.ts'
+import { explainStandbyWait } from '../../db/quorum/standby-hint.ts'
+import { openDurableDatabase } from '../../db/quorum/quorum-database.ts'
+import { verifyFrameworkVersion } from '../../db/migrations/framework-migrations.ts'
+import type { ShardDatabase } from '../../features/sharding/routing/membership.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { featureTablesOf } from './features.ts'
 import { projectConfig } from './load-system.ts'
 

@@ -1,10 +1,11 @@
 /**
  * Says which of Holdfast's tables a service needs, as its host would decide.
  */
-import type { FeatureTables } from '../../db/index.ts'
+import type { FeatureTables } from '../../db/migrations/framework-migrations.ts'
 import { FEATURES } from '../../features/index.ts'
-import { type Config, featureTablesFor } from '../../host/index.ts'
-import type { Service } from '../../model/index.ts'
+import type { Config } from '../../host/config/config.ts'
+import { featureTablesFor } from '../../host/feature.ts'
+import type { Service } from '../../model/service.ts'
 
 /** Returns the value of the option `features` of `migrate`. */
 export function featureTablesOf(service: Service, config: Config): readonly FeatureTables[] {

@@ -4,10 +4,13 @@
 import { existsSync, statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { configOf, isPool, readPool, type ServeOptions } from '../../adapters/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Config } from '../../host/index.ts'
-import { type Environment, findSystem, type System, WORKER } from '../../model/index.ts'
+import { configOf, type ServeOptions } from '../../adapters/serve.ts'
+import { isPool, readPool } from '../../adapters/application-pool.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Config } from '../../host/config/config.ts'
+import type { Environment } from '../../model/dependency.ts'
+import { findSystem, WORKER } from '../../model/worker.ts'
+import type { System } from '../../model/system.ts'
 import { importUserModule } from './import-user-module.ts'
 
 const EXTENSIONS = ['ts', 'js', 'mjs', 'cjs']

@@ -1,9 +1,12 @@
 /**
  * The `holdfast projections` commands, which show, retry, rebuild and forget projections.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { projectionLabel, type ProjectionStatus, type System } from '../../model/index.ts'
-import { assertUndeclared } from '../../features/event-sourcing/projections/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { projectionLabel } from '../../model/event-sourcing/projection.ts'
+import type { ProjectionStatus } from '../../model/event-sourcing/projection-status.ts'
+import type { System } from '../../model/system.ts'
+import { assertUndeclared } from '../../features/event-sourcing/projections/admin-operations.ts'
 import { formatDuration, plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService } from '../operations/connect.ts'

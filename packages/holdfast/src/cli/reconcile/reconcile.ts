@@ -1,15 +1,13 @@
 /**
  * The `holdfast reconcile` commands, which show drift and request a comparison.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import {
-  DIFFERENCES_MAX,
-  isDriftLimit,
-  type ReconciliationStatus,
-  type Service,
-  type System,
-} from '../../model/index.ts'
-import type { StoredDifference } from '../../features/reconciliation/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { DIFFERENCES_MAX, isDriftLimit } from '../../model/reconciliation/reconciliation.ts'
+import type { ReconciliationStatus } from '../../model/reconciliation/reconciliation-status.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { StoredDifference } from '../../features/reconciliation/store.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'

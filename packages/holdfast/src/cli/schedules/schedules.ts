@@ -1,15 +1,18 @@
 /**
  * The `holdfast schedules` commands, for declared schedules and those that were created at run time.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { jobOperation, scheduleOperation, type Service, type System } from '../../model/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { jobOperation, scheduleOperation } from '../../model/jobs/job.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import type { OperationResults } from '../../features/index.ts'
-import type { ScheduleStatus } from '../../features/jobs/index.ts'
+import type { ScheduleStatus } from '../../features/jobs/schedule-operations.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService, withOperations } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
-import { isStoredSystem, needsCodeError } from '../../console/index.ts'
+import { isStoredSystem, needsCodeError } from '../../console/stored-system.ts'
 import { loadOrReadSystem } from '../project/read-system.ts'
 
 interface ListOptions {

@@ -2,7 +2,7 @@
  * Declares the `holdfast shards` commands. `run.ts` implements them and is loaded on demand.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
 
 const DRY_RUN_OPTION = ['--dry-run', 'only check and print what would be done'] as const

@@ -2,10 +2,12 @@
  * Chooses how `holdfast shards` reaches a service: through its databases, or through the admin API
  * of an instance.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { isLoopback, readAdminTokens } from '../../host/index.ts'
-import type { Service, System } from '../../model/index.ts'
-import type { ShardOperations } from '../../features/sharding/rebalancing/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isLoopback } from '../../host/config/security-config.ts'
+import { readAdminTokens } from '../../host/config/admin-config.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { ShardOperations } from '../../features/sharding/rebalancing/operations.ts'
 import { withOperations } from '../operations/connect.ts'
 import type { AdminAddress } from '../operations/dev-admin-file.ts'
 import { connectToInstance, type RunOperation } from '../operations/remote.ts'

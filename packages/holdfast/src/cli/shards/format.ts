@@ -1,15 +1,13 @@
 /**
  * Prints the status of shards, plans and moves as text.
  */
-import { escapeText } from '../../base/errors/index.ts'
-import {
-  type CheckedPlan,
-  type Finding,
-  formatBuckets,
-  isUnfinished,
-  type ShardStatus,
-} from '../../features/sharding/rebalancing/index.ts'
-import type { Move } from '../../features/sharding/moves/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import type { CheckedPlan } from '../../features/sharding/rebalancing/operations.ts'
+import type { Finding } from '../../features/sharding/rebalancing/findings.ts'
+import { formatBuckets } from '../../features/sharding/routing/bucket-ranges.ts'
+import { isUnfinished } from '../../features/sharding/rebalancing/operator.ts'
+import type { ShardStatus } from '../../features/sharding/rebalancing/status.ts'
+import type { Move } from '../../features/sharding/moves/move.ts'
 import { formatCount, formatDuration, plural } from '../format.ts'
 import { paint, print } from '../output.ts'
 

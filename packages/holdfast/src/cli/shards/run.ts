@@ -2,18 +2,17 @@
  * The `holdfast shards` commands. With `--json`, a command that moves buckets prints one object per
  * line: its plan, each change of a move, and the result.
  */
-import {
-  applyPlan,
-  type CheckedPlan,
-  followMove,
-  formatBuckets,
-  isUnfinished,
-  type LoadQuery,
-  type MoveOptions,
-  type PlanRequest,
-  type ShardOperations,
-} from '../../features/sharding/rebalancing/index.ts'
-import type { Move } from '../../features/sharding/moves/index.ts'
+import { applyPlan, followMove } from '../../features/sharding/rebalancing/apply-plan.ts'
+import type {
+  CheckedPlan,
+  LoadQuery,
+  MoveOptions,
+  PlanRequest,
+  ShardOperations,
+} from '../../features/sharding/rebalancing/operations.ts'
+import { formatBuckets } from '../../features/sharding/routing/bucket-ranges.ts'
+import { isUnfinished } from '../../features/sharding/rebalancing/operator.ts'
+import type { Move } from '../../features/sharding/moves/move.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { print, printJson } from '../output.ts'

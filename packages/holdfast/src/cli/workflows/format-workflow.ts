@@ -5,15 +5,12 @@
 import { formatHistory } from '../format-history.ts'
 import { formatProgress } from '../format-progress.ts'
 import { formatWaits } from '../format-waits.ts'
-import { escapeText } from '../../base/errors/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
-import {
-  timelineOf,
-  type TimelineStep,
-  type WorkflowResults,
-  type WorkflowSummary,
-} from '../../features/workflows/index.ts'
-import { isOverrideText } from '../../policy/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { timelineOf, type TimelineStep } from '../../features/workflows/timeline.ts'
+import type { WorkflowResults } from '../../features/workflows/admin-operations.ts'
+import type { WorkflowSummary } from '../../features/workflows/admin.ts'
+import { isOverrideText } from '../../policy/overrides.ts'
 import { plural } from '../format.ts'
 import { paint } from '../output.ts'
 

@@ -1,10 +1,11 @@
 /**
  * The `holdfast workflows` commands that inspect runs.
  */
-import { usageError } from '../../base/errors/index.ts'
-import { qualifyId } from '../../execution/auth/index.ts'
-import { describeUncheckedSteps } from '../../features/workflows/index.ts'
-import type { Service, System } from '../../model/index.ts'
+import { usageError } from '../../base/errors/error.ts'
+import { qualifyId } from '../../execution/auth/tenant-id.ts'
+import { describeUncheckedSteps } from '../../features/workflows/releases.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import { plural } from '../format.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { findQueue } from '../operations/find-queue.ts'

@@ -2,7 +2,7 @@
  * The types of the console's routes for workflows.
  */
 import type { OperationResults as Results } from '../../features/index.ts'
-import type { TimelineStep } from '../../features/workflows/index.ts'
+import type { TimelineStep } from '../../features/workflows/timeline.ts'
 import type { Change, ChangeResult, InService, Paging, Revised, Route } from './conventions.ts'
 import type { WorkList } from './jobs.ts'
 

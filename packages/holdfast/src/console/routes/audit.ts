@@ -1,8 +1,8 @@
 /**
  * The console's routes for the audit log.
  */
-import { plural } from '../../base/errors/index.ts'
-import type { AuditEntry } from '../../db/index.ts'
+import { plural } from '../../base/errors/plural.ts'
+import type { AuditEntry } from '../../db/audit.ts'
 import type { AuditRoutes, AuditRow } from '../api/audit.ts'
 import { gather } from '../context.ts'
 import { GATHERED, type Handlers } from '../route.ts'

@@ -1,7 +1,7 @@
 /**
  * The console's routes for dead letters.
  */
-import { plural } from '../../base/errors/index.ts'
+import { plural } from '../../base/errors/plural.ts'
 import type { OperationResults } from '../../features/index.ts'
 import { isStoredSystem } from '../stored-system.ts'
 import type {

@@ -2,15 +2,16 @@
  * The console's routes for overrides.
  */
 import { FEATURES } from '../../features/index.ts'
-import { describeExposure, listOverrideTargets, NO_EXPIRY_MS } from '../../host/index.ts'
-import type { ServiceSnapshot } from '../../host/metrics/index.ts'
-import type { System } from '../../model/index.ts'
+import { describeExposure, listOverrideTargets } from '../../host/overrides/targets.ts'
+import { NO_EXPIRY_MS } from '../../host/overrides/store.ts'
+import type { ServiceSnapshot } from '../../host/metrics/snapshot.ts'
+import type { System } from '../../model/system.ts'
 import {
   describeLimits,
   describeSelector,
   type OperatorOverride,
   partOf,
-} from '../../policy/index.ts'
+} from '../../policy/overrides.ts'
 import { isStoredSystem } from '../stored-system.ts'
 import type { OverrideRoutes, Override, OverrideTarget } from '../api/overrides.ts'
 import type { Gathered } from '../api/conventions.ts'

@@ -2,8 +2,9 @@
  * The console's routes for workflows.
  */
 import type { OperationResults } from '../../features/index.ts'
-import { describeRepair, timelineOf } from '../../features/workflows/index.ts'
-import type { Parameters } from '../../host/index.ts'
+import { describeRepair } from '../../features/workflows/repair-report.ts'
+import { timelineOf } from '../../features/workflows/timeline.ts'
+import type { Parameters } from '../../host/parameters.ts'
 import type {
   WorkflowDetails,
   WorkflowRoutes,

@@ -11,14 +11,12 @@
  *
  * Source: Kleppmann, How to do distributed locking (2016).
  */
-import { inFrameworkSchema, STALE_TOKEN_SQLSTATE, type Statement } from '../index.ts'
-import {
-  HoldfastError,
-  InvalidTokenError,
-  isError,
-  isHoldfastError,
-} from '../../base/errors/index.ts'
-import type { LeaderLease } from '../../model/index.ts'
+import { inFrameworkSchema } from '../framework-schema.ts'
+import { STALE_TOKEN_SQLSTATE } from '../tables/leases.ts'
+import type { Statement } from '../connection.ts'
+import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { LeaderLease } from '../../model/leaders/leader.ts'
 import { toExecutor } from '../sql-clients/executor.ts'
 import { sqlTag } from '../statement-tags.ts'
 

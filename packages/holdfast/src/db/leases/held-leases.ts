@@ -2,8 +2,8 @@
  * The lifecycle of one holder's leases: when to renew them, which ones are still valid, and what
  * has changed. The relay and leader election both use it.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Clock } from '../../base/world/world.ts'
 import type { Lease, LeaseStore } from './lease.ts'
 
 /** A holder renews this often per TTL, so that one failed renewal does not cost it the lease. */

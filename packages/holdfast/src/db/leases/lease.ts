@@ -31,10 +31,11 @@
  * Rejected alternatives: session-level advisory locks, which are lost with a pooled connection and
  * provide no fencing token, and expiry based on a process's clock.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
-import type { Database } from '../index.ts'
-import type { Clock, World } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../database.ts'
+import type { Clock, World } from '../../base/world/world.ts'
 import { sqlTag } from '../statement-tags.ts'
 
 /** Grants the exclusive right to the named work until `deadline`. */

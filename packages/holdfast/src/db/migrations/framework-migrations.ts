@@ -18,7 +18,7 @@
  *   F6. A database of version 0.2 is refused, because this version cannot run beside that one. A new
  *       database never looks like one, because the core's migrations commit together (U4).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Executor } from '../connection.ts'
 import type { Transaction } from '../database.ts'
 import { outdatedSchemaError } from '../framework-schema.ts'

@@ -11,7 +11,7 @@
  *   U4. The first tables of the core or of a feature commit together with their later migrations.
  *   U5. No function that a migration has created depends on its caller's search path.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
 import {

@@ -20,7 +20,7 @@
  *   M6. A file that leaves a table which `atomic-commit.ts` refuses commits only together with a
  *       later file that repairs it. The exception is a file that runs in steps, which must commit.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { findNonAtomicWrites } from '../atomic-commit.ts'
 import type { Statement } from '../connection.ts'
 import type { Database, Transaction } from '../database.ts'

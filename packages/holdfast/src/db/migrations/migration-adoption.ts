@@ -3,7 +3,7 @@
  * over their database without running anything twice. Their history tables are only read.
  */
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Transaction } from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { fileNameOf, type Migration } from './migration.ts'

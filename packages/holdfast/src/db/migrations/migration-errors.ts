@@ -1,7 +1,8 @@
 /**
  * Builds the error for a statement of a migration that the server rejected.
  */
-import { HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 import { NO_TRANSACTION, type Step } from './migration-plan.ts'
 

@@ -2,7 +2,7 @@
  * Compares migration files with the record of applied migrations (M2 and M5 in `migrate.ts`).
  * Performs no I/O.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { checksumOf, fileNameOf, invalidMigrationsError, type Migration } from './migration.ts'
 
 /** One row of hf.migration. */

@@ -2,7 +2,7 @@
  * Decides how a migration file runs: in one transaction, or in steps because PostgreSQL refuses one
  * of its statements in a transaction. Performs no I/O.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 import { type ScriptStatement, splitScript } from './sql-script.ts'
 

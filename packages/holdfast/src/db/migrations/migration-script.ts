@@ -1,7 +1,7 @@
 /**
  * Runs SQL from a migration file in an open transaction (M3 and M4 in `migrate.ts`).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Transaction } from '../database.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 import { migrationFailedError } from './migration-errors.ts'

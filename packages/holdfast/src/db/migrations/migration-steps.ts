@@ -16,7 +16,8 @@
  *   P3. An index build counts as complete only if the index is valid (`index-builds.ts`).
  *   P4. Completed statements cannot be edited. The others can.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Database, Transaction } from '../database.ts'
 import { listIndexes, settleIndexBuild } from './index-builds.ts'
 import { checksumOf, fileNameOf, type Migration } from './migration.ts'

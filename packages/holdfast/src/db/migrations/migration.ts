@@ -3,7 +3,7 @@
  * order.
  */
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Distribution } from '../distribution.ts'
 
 /** A migration is one change to a service's schema. */

@@ -1,7 +1,7 @@
 /**
  * Adapts migrations that were written for a whole database to a service that has one schema of it.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { Transaction } from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import type { Migration } from './migration.ts'

@@ -1,7 +1,7 @@
 /**
  * Runs one long statement outside any transaction.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type { PooledConnection } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
 

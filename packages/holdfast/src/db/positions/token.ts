@@ -9,7 +9,7 @@
  *   K1. A token has at most `TOKEN_ENTRIES_MAX` entries, and its text at most 4,000 characters.
  *   K2. LSNs are compared only within one cluster and timeline.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** A place in the write-ahead log of one cluster. */
 export interface WalPosition {

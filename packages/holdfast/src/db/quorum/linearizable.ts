@@ -6,8 +6,8 @@
  * own transaction ends with a quorum commit, which also proves that everything it saw is replicated.
  */
 import type { Database, Transaction, TransactionOptions } from '../database.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Service } from '../../model/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { Service } from '../../model/service.ts'
 
 /** Runs `work` in a read-only transaction. @throws HF_DB_NO_QUORUM (effect none), HF_DB_* */
 export async function readLinearizably<T>(

@@ -6,8 +6,8 @@
  *   W2. Any failure after COMMIT has succeeded has an unknown effect.
  *   W3. An abandoned connection is closed at once and sends nothing more.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Rows, RowMode } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { RowMode, Rows } from '../../model/executor.ts'
 import type { Connection, Statement } from '../connection.ts'
 import { runTogether } from '../pooled-connection.ts'
 import { NOT_CONFIGURED, noQuorumError, type QuorumGate } from './quorum-gate.ts'

@@ -8,9 +8,10 @@
  *       fetch are all writes, so none of them depends on a commit that only the primary has.
  *   U2. Reads never wait for the quorum.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { DatabaseDeclaration, Durability, Rows } from '../../model/index.ts'
-import type { World } from '../../base/world/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { DatabaseDeclaration, Durability, Rows } from '../../model/executor.ts'
+import type { World } from '../../base/world/world.ts'
 import type { ConnectionPool, Statement } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { Database, StatementOptions } from '../database.ts'

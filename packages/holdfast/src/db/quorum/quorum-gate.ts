@@ -13,8 +13,8 @@
  *
  * Rejected: canceling the waits, which would make unreplicated rows visible to reads (ADR 0053).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Timers } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Timers } from '../../base/world/world.ts'
 import { type QuorumStatus, STANDBY_WAIT_MS_MAX } from './quorum-sql.ts'
 
 const INSPECT_INTERVAL_MS = 1_000

@@ -2,7 +2,8 @@
  * Explains a timeout on a server that has synchronous standbys. They hold up every commit, also
  * those of a service that declares no quorum, which sees nothing but the timeout.
  */
-import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import type { Database } from '../database.ts'
 import { INSPECT_QUORUM, type QuorumStatus } from './quorum-sql.ts'
 

@@ -11,8 +11,8 @@
  *       aborted transaction, and reports the error of a hook that ran after a real one.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Rows } from '../../model/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { Rows } from '../../model/executor.ts'
 import { type Connection, NO_ROWS } from '../connection.ts'
 import { findServerError } from './client-errors.ts'
 import { EndedByCallbackError } from './commit-guard.ts'

@@ -12,15 +12,13 @@
  *   T2. If the client gets no connection or loses it, the error is HF_DB_UNREACHABLE, for which work waits.
  *   T3. The isolation level is the client's own, unless the options ask for serializable.
  */
-import { withTimeout } from '../../base/async/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import {
-  afterMicrotasks,
-  devHooks,
-  sleep,
-  type Timers,
-  type World,
-} from '../../base/world/index.ts'
+import { withTimeout } from '../../base/async/with-timeout.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { afterMicrotasks } from '../../base/world/node.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { Timers, World } from '../../base/world/world.ts'
 import type { ConnectionPool } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
 import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'

@@ -8,7 +8,7 @@
  * Rejected: a deferred trigger, which `set constraints all immediate` would fire, and checks in each library, which
  * miss scripts and procedures.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import type { Executor } from '../connection.ts'
 import { sqlTag } from '../statement-tags.ts'
 import { findServerError } from './client-errors.ts'

@@ -10,9 +10,9 @@
  *       would autocommit, and an event could be published for an order that was rolled back.
  *   X5. The library's type parsers and name mapping do not change a result (`json-rows.ts`).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { devHooks } from '../../base/world/index.ts'
-import type { Rows, SqlExecutor } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import type { Rows, SqlExecutor } from '../../model/executor.ts'
 import { registerClient } from '../framework-schema.ts'
 import { assertOutsideTransaction, currentTransaction } from '../transaction-context.ts'
 import { findLibrary, LIBRARY_NAMES } from './find-library.ts'

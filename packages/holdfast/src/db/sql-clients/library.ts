@@ -4,7 +4,7 @@
  * Objects are recognized by their members, so no library is imported. Holdfast's statements go to the driver's
  * connection where a library exposes it. The library's placeholders, hooks and result mapping then do not apply.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { currentTransaction, isDetached } from '../transaction-context.ts'
 import type { JsonStatement } from './json-rows.ts'
 import { intercept, replaceMethod } from './members.ts'

@@ -4,7 +4,7 @@
  * Each file in `libraries/` lists the members that it needs, as an object of the same shape. That object is both the
  * type of the library's value and the check of it, so a guard cannot be skipped because a member was renamed.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 // oxlint-disable typescript/no-unnecessary-type-parameters -- The caller of `method` or `optional` declares a member's type.
 

@@ -14,9 +14,9 @@
  *       Holdfast's record of the work, but keep the earlier writes, which a retry would repeat.
  *   O5. A function begins the transaction, calls the callback once, and ends the transaction. Otherwise nothing commits.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { afterMicrotasks } from '../../base/world/index.ts'
-import { currentActor } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { afterMicrotasks } from '../../base/world/node.ts'
+import { currentActor } from '../../telemetry/context.ts'
 import type { Executor } from '../connection.ts'
 import {
   abortTransaction,

@@ -1,7 +1,7 @@
 /**
  * The prefix that separates the systems on one broker.
  */
-import type { System } from '../../model/index.ts'
+import type { System } from '../../model/system.ts'
 
 /** Returns the default prefix of a system's topics and keys. */
 export function defaultBrokerPrefix({ name }: System): string {

@@ -9,20 +9,18 @@
  *   I4. The queue determines the producer. A message with an event of another edge or producer is
  *       forged, and is discarded.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import { parseDateMs } from '../../base/world/index.ts'
-import { decodePrincipal } from '../../execution/auth/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  buildSizeHeader,
-  countWaiting,
-  enqueueReceived,
-  findWaiting,
-  type StoredEvent,
-} from '../../execution/outbox/index.ts'
-import { DELIVERY_MS_MAX } from '../../model/index.ts'
-import { accountNameOf, reportError } from '../../telemetry/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { parseDateMs } from '../../base/world/timestamp.ts'
+import { decodePrincipal } from '../../execution/auth/principal.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { buildSizeHeader } from '../../execution/outbox/writer.ts'
+import { countWaiting, enqueueReceived, findWaiting } from '../../execution/outbox/waiting.ts'
+import type { StoredEvent } from '../../execution/outbox/stored-event.ts'
+import { DELIVERY_MS_MAX } from '../../model/limits.ts'
+import { accountNameOf } from '../../telemetry/context.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { findTopicPrincipal } from '../consumer/topic-principal.ts'
 import { EdgeSender } from '../delivery/edge-sender.ts'
 import { EventQueue } from '../delivery/event-queue.ts'

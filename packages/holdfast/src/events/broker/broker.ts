@@ -12,9 +12,9 @@
  *       committed. A `PartialDeliveryError` has the consumer's answer for each event.
  *   R3. Messages with the same key that are delivered together take effect in order.
  */
-import type { BrokerGuarantees } from '../../model/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import type { Message } from '../envelope/message.ts'
 import type { RelayProblem } from '../delivery/health.ts'
 

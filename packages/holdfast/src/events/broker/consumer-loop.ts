@@ -2,10 +2,10 @@
  * Takes the messages of a broker's queues one at a time, and acknowledges each once its events have been
  * committed or are waiting. No error ends a loop, and one queue cannot block another.
  */
-import { sleep } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Partition } from '../../execution/outbox/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Partition } from '../../execution/outbox/partition.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { backoffMs, delayMs } from '../delivery/failures.ts'
 import type { Deliver, PulledQueues, ReceivedMessage } from './queues.ts'
 

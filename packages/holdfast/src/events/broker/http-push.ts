@@ -11,17 +11,16 @@
  *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
  *       consumer, knows that nothing was sent.
  */
-import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { HTTP_PUSH } from '../../model/index.ts'
-import { type OutgoingRequest, type WireResponse, withDeadline } from '../../base/world/index.ts'
-import {
-  header,
-  classifyResponse,
-  readProblem,
-  type ErrorClass,
-  EVENTS_PATH,
-} from '../../rpc/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { HTTP_PUSH } from '../../model/broker-guarantees.ts'
+import type { OutgoingRequest, WireResponse } from '../../base/world/network.ts'
+import { withDeadline } from '../../base/world/wait.ts'
+import { EVENTS_PATH, header } from '../../rpc/protocol/headers.ts'
+import { classifyResponse } from '../../rpc/protocol/retry-hints.ts'
+import { readProblem } from '../../rpc/protocol/problem-details.ts'
+import type { ErrorClass } from '../../rpc/protocol/status.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import type { Broker } from './broker.ts'
 import { Instances } from './instances.ts'
 import { encodeMessages, writeBinary } from '../envelope/envelope.ts'

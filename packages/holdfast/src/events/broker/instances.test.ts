@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeRandom } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { nodeRandom } from '../../base/world/node.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { Instances } from './instances.ts'
 
 test('an unreachable instance is avoided for a while, although it is the least busy', () => {

@@ -2,8 +2,8 @@
  * Spreads HTTP deliveries over the instances of a consumer. Any instance can receive a delivery,
  * because all of them share one database.
  */
-import { randomInteger } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 
 /** An instance that is down has nothing in flight, and would otherwise attract every delivery. */
 const AVOID_MS = 5_000

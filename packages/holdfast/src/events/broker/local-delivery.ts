@@ -2,9 +2,9 @@
  * Delivers events to the service's own inbox in process. Messages from a broker, and events that a
  * service sends to itself, go through the same handler as HTTP deliveries.
  */
-import type { WireHandler } from '../../base/world/index.ts'
-import type { BrokerGuarantees } from '../../model/index.ts'
-import { EVENTS_PATH, header } from '../../rpc/index.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import { EVENTS_PATH, header } from '../../rpc/protocol/headers.ts'
 import { encodeMessages } from '../envelope/envelope.ts'
 import type { Message } from '../envelope/message.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'

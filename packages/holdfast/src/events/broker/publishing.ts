@@ -2,10 +2,11 @@
  * Routes the events that are published on a named topic. Such a topic is the target of an edge, so
  * its events have the same outbox, order, backlog limit and dead letters as those of a subscriber.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { listPublications, listSharedTopics, type Service } from '../../model/index.ts'
-import { createLogger } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { listPublications, listSharedTopics } from '../../model/topic.ts'
+import type { Service } from '../../model/service.ts'
+import { createLogger } from '../../telemetry/logger.ts'
 import type { Message } from '../envelope/message.ts'
 import type { Broker, BrokerFactory } from './broker.ts'
 

@@ -6,10 +6,11 @@
  *   E2. Events for the service itself are delivered in process.
  */
 import { createHash } from 'node:crypto'
-import { assert } from '../../base/errors/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
-import { servesRequests, type ServiceContext } from '../../execution/context/index.ts'
-import { partitionOf, partitionsOf } from '../../execution/outbox/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import { servesRequests } from '../../execution/context/role.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { partitionOf, partitionsOf } from '../../execution/outbox/partition.ts'
 import { encodeMessages } from '../envelope/envelope.ts'
 import type { Message } from '../envelope/message.ts'
 import type { Broker } from './broker.ts'

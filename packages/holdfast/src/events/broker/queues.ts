@@ -11,9 +11,10 @@
  *       the previous one was acknowledged.
  *   M3. A message that was taken but not acknowledged is redelivered.
  */
-import type { Statement } from '../../db/index.ts'
-import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
-import type { Partition } from '../../execution/outbox/index.ts'
+import type { Statement } from '../../db/connection.ts'
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import type { EventEdge } from '../../model/system.ts'
+import type { Partition } from '../../execution/outbox/partition.ts'
 import type { RelayProblem } from '../delivery/health.ts'
 
 /** One entry in a queue, containing a single event or a batch of events. */

@@ -3,12 +3,16 @@
  *
  * A replayed event keeps its ID, so the keys of its calls stay the same. Its inbox row is deleted instead.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
-import { type Database, IS_MOVING_SQL, type Statement } from '../../db/index.ts'
-import { inboxId } from '../../execution/index.ts'
-import { enqueueReceived, type StoredEvent } from '../../execution/outbox/index.ts'
-import type { Subscription } from '../../model/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import type { Database } from '../../db/database.ts'
+import { IS_MOVING_SQL } from '../../db/tables/buckets.ts'
+import type { Statement } from '../../db/connection.ts'
+import { inboxId } from '../../execution/inbox-id.ts'
+import { enqueueReceived } from '../../execution/outbox/waiting.ts'
+import type { StoredEvent } from '../../execution/outbox/stored-event.ts'
+import type { Subscription } from '../../model/subscription.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 import { decodeMessage } from './broker-reader.ts'
 import type { BrokerMessage } from './queues.ts'

@@ -2,7 +2,8 @@
  * Records each attempt of the relay to deliver a sampled event, so that a trace also shows the
  * deliveries that never reached the consumer.
  */
-import { endWith, isSampled, parseTraceparent, type Tracer } from '../../telemetry/index.ts'
+import { endWith, type Tracer } from '../../telemetry/tracer.ts'
+import { isSampled, parseTraceparent } from '../../telemetry/trace-context.ts'
 import type { Message } from '../envelope/message.ts'
 import type { Broker } from './broker.ts'
 

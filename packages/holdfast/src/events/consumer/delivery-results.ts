@@ -7,21 +7,22 @@
  *   R2. No event starts after the response, or behind an unfinished one with its key.
  *   R3. A producer that is not part of the system learns only the class of an error, and not its message.
  */
-import { type AttemptOrigin, originOf, RetryRequest } from '../../execution/work/index.ts'
-import { catalog, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
-import { ConnectionWaitError, findDatabaseError } from '../../db/index.ts'
-import { describeError, toStoredText } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { isThirdParty } from '../../model/index.ts'
-import { isOverridden } from '../../policy/index.ts'
-import { isOperatorOnly, problemReply } from '../../rpc/index.ts'
-import {
-  type FailedWork,
-  type OperationContext,
-  reportError,
-  runInContext,
-} from '../../telemetry/index.ts'
+import { type AttemptOrigin, originOf } from '../../execution/work/history.ts'
+import { RetryRequest } from '../../execution/work/endings.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { WireResponse } from '../../base/world/network.ts'
+import { ConnectionWaitError } from '../../db/connection-share.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { describeError, toStoredText } from '../../execution/background/stored-values.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { isThirdParty } from '../../model/foreign-service.ts'
+import { isOverridden } from '../../policy/overrides.ts'
+import { isOperatorOnly, problemReply } from '../../rpc/protocol/problem-details.ts'
+import type { FailedWork } from '../../telemetry/events.ts'
+import { type OperationContext, runInContext } from '../../telemetry/context.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { isDatabaseDown, toResultKind } from '../delivery/failures.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import type { WireResult } from '../envelope/results.ts'

@@ -8,8 +8,8 @@
  *   L4. One account cannot take the last quarter of the slots, unless there is only one.
  *   L5. An event holds one slot. A second delivery waits for the first without a slot or a connection.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Timers } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Timers } from '../../base/world/world.ts'
 
 const ACCOUNT_RATIO = 0.75
 

@@ -8,7 +8,7 @@
  *   K2. At most `concurrency` handlers of one delivery run at a time.
  *   K3. In a sharded service, the events of a batch belong to one bucket.
  */
-import type { Subscription } from '../../model/index.ts'
+import type { Subscription } from '../../model/subscription.ts'
 
 /**
  * What the scheduler needs to know about an event. An empty key means that the event is unordered.

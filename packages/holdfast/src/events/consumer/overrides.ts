@@ -2,11 +2,11 @@
  * Enforces operator overrides on subscriptions. An event that may not run yet is rejected, so that
  * it waits on the work queue like any other, in order, and does not hold up other subscriptions or tenants.
  */
-import type { Deadline } from '../../base/time/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Subscription } from '../../model/index.ts'
-import type { ActiveOverride } from '../../policy/index.ts'
-import type { OperationContext } from '../../telemetry/index.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Subscription } from '../../model/subscription.ts'
+import type { ActiveOverride } from '../../policy/overrides.ts'
+import type { OperationContext } from '../../telemetry/context.ts'
 import { HandlerSlots } from './handler-slots.ts'
 
 /** The key is shared with the override that replaces this one. */

@@ -4,14 +4,9 @@
  *
  * @see https://opentelemetry.io/docs/specs/semconv/messaging/messaging-spans/
  */
-import {
-  isSampled,
-  parseTraceparent,
-  type Span,
-  type SpanLink,
-  type Trace,
-  type Tracer,
-} from '../../telemetry/index.ts'
+import { isSampled, parseTraceparent, type Trace } from '../../telemetry/trace-context.ts'
+import type { Span, Tracer } from '../../telemetry/tracer.ts'
+import type { SpanLink } from '../../telemetry/span.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 
 /** An event, and the trace context that it has if no span is started. */

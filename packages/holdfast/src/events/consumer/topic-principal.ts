@@ -1,13 +1,16 @@
 /**
  * Derives the principal that the handler of a topic's message acts for. The message cannot state one.
  */
-import { withTimeout } from '../../base/async/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
-import { encodePrincipal, receivePrincipal } from '../../execution/auth/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { copyForAttempt, openExecutor } from '../../execution/index.ts'
-import type { Principal, RowMode, Subscription } from '../../model/index.ts'
+import { withTimeout } from '../../base/async/with-timeout.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
+import { encodePrincipal, receivePrincipal } from '../../execution/auth/principal.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import { openExecutor } from '../../execution/application-executor.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { RowMode } from '../../model/executor.ts'
+import type { Subscription } from '../../model/subscription.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from '../envelope/topic-envelope.ts'
 

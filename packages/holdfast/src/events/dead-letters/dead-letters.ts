@@ -18,23 +18,22 @@
  *   K4. A decision about many messages is applied in ordered batches. If a batch fails, the earlier
  *       ones stay applied, and repeating the decision applies the rest.
  */
-import {
-  type AuditedChange,
-  auditStatement,
-  type Database,
-  isOwnedSql,
-  OPTIMIZATION_FENCE,
-  queryAllByIndex,
-  type Statement,
-} from '../../db/index.ts'
+import { type AuditedChange, auditStatement } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { queryAllByIndex } from '../../db/planner-settings.ts'
+import type { Statement } from '../../db/connection.ts'
 import {
   hasKeySql,
   lockEdgesSql,
   readyFirstEvents,
   skipIdSql,
   withLockedRows,
-} from '../../execution/outbox/index.ts'
-import { type AttemptRecord, RETRY_SQL, selectStoredNames } from '../../execution/work/index.ts'
+} from '../../execution/outbox/waiting.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
+import { RETRY_SQL } from '../../execution/work/transitions.ts'
+import { selectStoredNames } from '../../execution/work/orphans.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
 export interface DeadLetterFilter {

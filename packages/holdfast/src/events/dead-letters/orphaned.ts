@@ -11,8 +11,10 @@
  *   Z2. The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
  *       unknown edge.
  */
-import type { System } from '../../model/index.ts'
-import { type Database, queryWithRelaySettings, type Statement } from '../../db/index.ts'
+import type { System } from '../../model/system.ts'
+import type { Database } from '../../db/database.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type { Statement } from '../../db/connection.ts'
 import {
   applyBatch,
   AUDITED_COLUMNS,

@@ -6,8 +6,8 @@
  *       with load.
  *   A2. One successful delivery resets the backoff.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { Clock, Random } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Clock, Random } from '../../base/world/world.ts'
 import { delayMs } from './failures.ts'
 
 /** The backoff state for the consumer of one edge. */

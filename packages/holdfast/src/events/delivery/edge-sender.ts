@@ -10,28 +10,23 @@
  *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
  */
 import { DELIVERABLE_MS } from '../envelope/retention.ts'
-import { type Code, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { adjustBacklog, type EventRelease, type StoredEvent } from '../../execution/outbox/index.ts'
-import {
-  afterAttempt,
-  type ClaimedItem,
-  classifyError,
-  CRASHES_PARKED,
-  type ErrorClass,
-  PARKED_BY_CRASHES,
-  type Release,
-  toAttemptRecord,
-} from '../../execution/work/index.ts'
-import {
-  AFTER_PREPARE_MS_MIN,
-  DELIVERY_MS_MAX,
-  type EventEdge,
-  isOnEdge,
-  RETRY_DEFAULT,
-  type Subscription,
-  type System,
-} from '../../model/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { adjustBacklog } from '../../execution/outbox/backlog.ts'
+import type { EventRelease } from '../../execution/outbox/waiting.ts'
+import type { StoredEvent } from '../../execution/outbox/stored-event.ts'
+import { afterAttempt } from '../../execution/work/retries.ts'
+import type { ClaimedItem } from '../../execution/work/kind.ts'
+import { classifyError, type ErrorClass } from '../../execution/work/classify-error.ts'
+import { CRASHES_PARKED, PARKED_BY_CRASHES } from '../../execution/work/crashes.ts'
+import type { Release } from '../../execution/work/transitions.ts'
+import { toAttemptRecord } from '../../execution/work/history.ts'
+import { AFTER_PREPARE_MS_MIN, DELIVERY_MS_MAX } from '../../model/limits.ts'
+import { type EventEdge, isOnEdge, type System } from '../../model/system.ts'
+import { RETRY_DEFAULT } from '../../model/work-queue.ts'
+import type { Subscription } from '../../model/subscription.ts'
 import type { Broker } from '../broker/broker.ts'
 import { inEventContext } from '../envelope/event-context.ts'
 import type { Message } from '../envelope/message.ts'

@@ -8,25 +8,23 @@
  *   E2. An event that has been tried is sent alone, and has the whole timeout.
  *   E3. A slot makes at most ten requests per second that complete nothing, which bounds the load of retries.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { sleep } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import {
   type ClaimedEvent,
   type EventRelease,
   settle,
-  type StoredEvent,
   takeAlong,
   WAITING_TABLE,
-} from '../../execution/outbox/index.ts'
-import {
-  leaseMsOf,
-  type Outcome,
-  PARKED_BY_CRASHES,
-  QueueWorker,
-  type WorkAttempt,
-} from '../../execution/work/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+} from '../../execution/outbox/waiting.ts'
+import type { StoredEvent } from '../../execution/outbox/stored-event.ts'
+import { leaseMsOf } from '../../execution/work/lease-duration.ts'
+import type { Outcome, WorkAttempt } from '../../execution/work/kind.ts'
+import { PARKED_BY_CRASHES } from '../../execution/work/crashes.ts'
+import { QueueWorker } from '../../execution/work/worker.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
 import { Notifier } from './notifier.ts'

@@ -1,11 +1,13 @@
 /**
  * Tells an outage of a consumer from the error of one event. `classifyError` says what the latter means.
  */
-import { toStorableLines } from '../../execution/background/index.ts'
-import { classifyError } from '../../execution/work/index.ts'
-import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Random } from '../../base/world/index.ts'
+import { toStorableLines } from '../../execution/background/stored-values.ts'
+import { classifyError } from '../../execution/work/classify-error.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Random } from '../../base/world/world.ts'
 
 /** The longest pause of an edge whose consumer or broker is down. */
 export const BACKOFF_MS_MAX = 30_000

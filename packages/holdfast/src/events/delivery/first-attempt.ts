@@ -7,15 +7,12 @@
  *   F2. The events that are neither done nor moved are the last ones of their keys.
  *   F3. No batch starts once the attempt has lasted for `BATCH_WAIT`, unless a broker acknowledges it.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { Clock } from '../../base/world/index.ts'
-import {
-  type EventRelease,
-  hash,
-  PARTITIONS,
-  type StoredEvent,
-} from '../../execution/outbox/index.ts'
-import { BATCH_SIZE_MAX } from '../../model/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Clock } from '../../base/world/world.ts'
+import type { EventRelease } from '../../execution/outbox/waiting.ts'
+import { hash, PARTITIONS } from '../../execution/outbox/partition.ts'
+import type { StoredEvent } from '../../execution/outbox/stored-event.ts'
+import { BATCH_SIZE_MAX } from '../../model/batch-subscription.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
 

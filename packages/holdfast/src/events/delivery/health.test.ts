@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { FailureStreaks } from './health.ts'
 
 const denied = new HoldfastError('HF_DB_STATEMENT_FAILED', { detail: 'permission denied' })

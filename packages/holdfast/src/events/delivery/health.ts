@@ -10,8 +10,9 @@
  *   P2. One success ends the report. So does EXPIRY_MS without an attempt, as when another instance
  *       has taken over.
  */
-import { catalog, isHoldfastError } from '../../base/errors/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Clock } from '../../base/world/world.ts'
 import { formatFailure, isDatabaseDown } from './failures.ts'
 
 const FAILURES_MIN = 3

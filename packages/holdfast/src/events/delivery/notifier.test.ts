@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Database } from '../../db/index.ts'
+import type { Database } from '../../db/database.ts'
 import { Notifier } from './notifier.ts'
 
 /** Creates a notifier with manual timers and a database that counts notifications. */

@@ -12,8 +12,8 @@
  *       partitions.
  *   H2. A lost notification only delays delivery by one poll interval.
  */
-import type { Database } from '../../db/index.ts'
-import type { Timers } from '../../base/world/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { Timers } from '../../base/world/world.ts'
 
 /**
  * The debounce interval, which is much shorter than a poll interval and much longer than a commit.

@@ -7,8 +7,9 @@
  *   U2. Subscriptions that only the consumer's pool limits divide one allowance while they are busy. Otherwise the
  *       backlogs of many would wait for a connection until they time out.
  */
-import type { Clock } from '../../base/world/index.ts'
-import { BATCH_SIZE_MAX, producerOf } from '../../model/index.ts'
+import type { Clock } from '../../base/world/world.ts'
+import { BATCH_SIZE_MAX } from '../../model/batch-subscription.ts'
+import { producerOf } from '../../model/system.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { ASSUMED_CONCURRENCY, type EdgeSender } from './edge-sender.ts'
 

@@ -8,9 +8,9 @@
  *
  * @see CloudEvents 1.0.2, HTTP protocol binding, sections 3.1.1 and 3.1.3.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { isJson } from '../../rpc/index.ts'
-import { parseJson } from '../../model/serialization/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isJson } from '../../rpc/protocol/headers.ts'
+import { parseJson } from '../../model/serialization/json.ts'
 
 type Headers = Readonly<Record<string, string>>
 

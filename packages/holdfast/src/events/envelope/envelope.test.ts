@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { readBinary, readEnvelope, writeBinary, writeEnvelope } from './envelope.ts'
 import type { Message } from './message.ts'
 

@@ -13,11 +13,11 @@
  * @see CloudEvents 1.0.2, JSON event format, and the Distributed Tracing extension for
  *   `traceparent`.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { parseJson } from '../../model/serialization/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { parseJson } from '../../model/serialization/json.ts'
 import { toBinaryMode, type CloudEvent, fromBinaryMode } from './binary-mode.ts'
 import type { Message } from './message.ts'
-import { KEY_LENGTH_MAX } from '../../execution/outbox/index.ts'
+import { KEY_LENGTH_MAX } from '../../execution/outbox/partition.ts'
 
 /** The media type of one CloudEvent as JSON. */
 export const EVENT_MEDIA_TYPE = 'application/cloudevents+json'

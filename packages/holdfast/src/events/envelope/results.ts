@@ -1,11 +1,12 @@
 /**
  * The consumer's answer for each event of a batch that it has not completed (`docs/reference/wire-protocol.md`).
  */
-import { toStorableLines } from '../../execution/background/index.ts'
-import type { AttemptOrigin } from '../../execution/work/index.ts'
-import { escapeText, HoldfastError, isCode } from '../../base/errors/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
-import { parseJson } from '../../model/serialization/index.ts'
+import { toStorableLines } from '../../execution/background/stored-values.ts'
+import type { AttemptOrigin } from '../../execution/work/history.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError, isCode } from '../../base/errors/error.ts'
+import type { WireResponse } from '../../base/world/network.ts'
+import { parseJson } from '../../model/serialization/json.ts'
 
 /** How long a sender waits for the handlers of a batch. The header is that of RFC 7240, in seconds. */
 export const BATCH_WAIT = { ms: 1_000, header: 'prefer', value: 'wait=1' } as const

@@ -27,13 +27,16 @@
  *   G3. A transient key (`execution/inbox-id.ts`) is retained for TRANSIENT_RETENTION_MS at most.
  *   G4. A row of an unknown kind is retained, because it may be of a newer release's command.
  */
-import { getHybridClock, parseHlc } from '../../base/time/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { type Contract, EVENT_AGE_MS_MAX, RETENTION_MS_DEFAULT } from '../../model/index.ts'
-import { type Executor, isHeldSql } from '../../db/index.ts'
-import { parseDateMs } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { inboxKind, KEY_ORIGINS } from '../../execution/index.ts'
+import { getHybridClock, parseHlc } from '../../base/time/hlc.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type Contract, RETENTION_MS_DEFAULT } from '../../model/contract.ts'
+import { EVENT_AGE_MS_MAX } from '../../model/subscription.ts'
+import type { Executor } from '../../db/connection.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { parseDateMs } from '../../base/world/timestamp.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { inboxKind, KEY_ORIGINS } from '../../execution/inbox-id.ts'
 import type { Envelope } from './envelope.ts'
 
 /** How long the inbox retains an event. It is longer than any outage short of a disaster. */

@@ -10,16 +10,14 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { KEY_LENGTH_MAX } from '../../execution/outbox/index.ts'
-import {
-  describeIssues,
-  type Event,
-  type NamedOperation,
-  type TopicMessage,
-} from '../../model/index.ts'
-import { parseJson, validate } from '../../model/serialization/index.ts'
-import { parseTraceparent } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { KEY_LENGTH_MAX } from '../../execution/outbox/partition.ts'
+import { describeIssues } from '../../model/schema.ts'
+import type { Event, NamedOperation } from '../../model/contract.ts'
+import type { TopicMessage } from '../../model/topic-message.ts'
+import { parseJson } from '../../model/serialization/json.ts'
+import { validate } from '../../model/serialization/validate.ts'
+import { parseTraceparent } from '../../telemetry/trace-context.ts'
 import { type Envelope, writeEnvelope } from './envelope.ts'
 
 /** Text is stored as it is, so that an operator can read a dead letter. */

@@ -10,8 +10,8 @@
  *   W2. A newer version is rejected with HF_EVENT_VERSION_UNSUPPORTED, which never dead-letters a
  *       message.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Event, NamedOperation } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Event, NamedOperation } from '../../model/contract.ts'
 import type { Envelope } from './envelope.ts'
 
 /**

@@ -8,16 +8,12 @@
  *       Events without one stay in order of arrival, which is cheaper.
  *   D3. An event of a slow subscription also goes to the queue, so that it does not hold up those of the others.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { sleep } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  deleteAndFetch,
-  deleteDelivered,
-  moveToQueue,
-  type OutboxRow,
-  type WatermarkLookup,
-} from '../../execution/outbox/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { deleteAndFetch, deleteDelivered, type OutboxRow } from '../../execution/outbox/reader.ts'
+import { moveToQueue } from '../../execution/outbox/waiting.ts'
+import type { WatermarkLookup } from '../../execution/outbox/scan-bounds.ts'
 import type { EdgeSender } from '../delivery/edge-sender.ts'
 import type { EventQueue } from '../delivery/event-queue.ts'
 import { attemptInOrder } from '../delivery/first-attempt.ts'

@@ -10,11 +10,11 @@
  *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
  *       rate of writes.
  */
-import { purgeQuotas } from '../../db/index.ts'
-import { randomInteger } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { purgeQuotas } from '../../db/rate-limit-store.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
-import { BackgroundLoop } from '../../execution/background/index.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
 
 /**
  * Rounds run every 10 to 20 minutes. The jitter keeps processes from cleaning up at the same time.

@@ -1,8 +1,8 @@
 /**
  * Finds the events that are due, but whose subscription no live instance declares (`execution/work/orphans.ts`).
  */
-import { isOwnedSql } from '../../db/index.ts'
-import { declaredRoutes } from '../../execution/outbox/index.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { declaredRoutes } from '../../execution/outbox/subscriptions.ts'
 import {
   ORPHAN_CUTOFF_SQL,
   ORPHAN_SCAN_ROWS,
@@ -10,8 +10,8 @@ import {
   selectLeased,
   selectOverdue,
   selectStoredNames,
-} from '../../execution/work/index.ts'
-import type { System } from '../../model/index.ts'
+} from '../../execution/work/orphans.ts'
+import type { System } from '../../model/system.ts'
 
 /** The events of an abandoned subscription become `failed`, and are sent again if it returns. */
 const UNDELIVERED = ['scheduled', 'ready', 'running', 'parked', 'failed']

@@ -12,10 +12,11 @@
  *   U4. A relay remembers that it has taken over an expired lease, because an event may have crashed
  *       the previous holder.
  */
-import { createLeaseStore, HeldLeases } from '../../db/leases/index.ts'
-import { uuid } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Partition } from '../../execution/outbox/index.ts'
+import { createLeaseStore } from '../../db/leases/lease.ts'
+import { HeldLeases } from '../../db/leases/held-leases.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Partition } from '../../execution/outbox/partition.ts'
 
 /**
  * The lifetime of a lease without renewal, which is also the longest interruption after a relay

@@ -1,7 +1,7 @@
 /**
  * Says whether a worker's subscriptions still have events, for `settle`.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 
 /** The events of the edges that a service sends. */
 export interface PendingEvents {

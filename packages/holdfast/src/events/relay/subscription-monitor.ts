@@ -7,8 +7,8 @@
  * dead letters that do not block their keys, so that the edge's other subscriptions keep working.
  * They are redriven when the subscription returns.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { redrive } from '../dead-letters/dead-letters.ts'
 import {
   declaredRoutes,
@@ -16,10 +16,10 @@ import {
   listSentContracts,
   readSubscriptions,
   type Route,
-  tryActivate,
   subtractRoutes,
-} from '../../execution/outbox/index.ts'
-import { ABANDONED_MS, HEARTBEAT_MS } from '../../execution/work/index.ts'
+  tryActivate,
+} from '../../execution/outbox/subscriptions.ts'
+import { ABANDONED_MS, HEARTBEAT_MS } from '../../execution/work/orphans.ts'
 
 const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }
 

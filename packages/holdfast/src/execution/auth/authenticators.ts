@@ -2,17 +2,16 @@
  * The authenticators that pass a credential to a function of the application. `jwt` is in
  * `adapters/jwt`.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { assertKnownOptions, invalidDeclaration } from '../../model/options.ts'
 import {
-  assertKnownOptions,
   type Authenticator,
   type AuthenticatorHost,
-  invalidDeclaration,
   readSetting,
   type SecurityScheme,
   type Setting,
   type ToPrincipal,
-} from '../../model/index.ts'
+} from '../../model/authenticator.ts'
 
 /** Options for `apiKey`. */
 export interface ApiKeyOptions {

@@ -2,7 +2,7 @@
  * Finds a credential in the headers of a request, and detects requests that a browser sent for
  * another site.
  */
-import type { SecurityScheme } from '../../model/index.ts'
+import type { SecurityScheme } from '../../model/authenticator.ts'
 
 type Headers = Readonly<Record<string, string | undefined>>
 

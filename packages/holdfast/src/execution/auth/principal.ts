@@ -8,8 +8,12 @@
  *   V3. A problem names the fields at fault, but never their values.
  */
 import { hash } from 'node:crypto'
-import { deepFreeze, type Issue, type Principal, type Schema } from '../../model/index.ts'
-import { isPlainObject, parseJson, validate } from '../../model/serialization/index.ts'
+import { deepFreeze } from '../../model/freeze.ts'
+import type { Issue, Schema } from '../../model/schema.ts'
+import type { Principal } from '../../model/principal.ts'
+import { isPlainObject } from '../../model/serialization/shape.ts'
+import { parseJson } from '../../model/serialization/json.ts'
+import { validate } from '../../model/serialization/validate.ts'
 
 /** The principal is sent with every call and stored with every event. */
 const PRINCIPAL_BYTES_MAX = 2_048

@@ -4,8 +4,9 @@
  * Libraries and PostgreSQL quote their input in messages, whole or in part, so searching a message
  * for the credential is not enough. Only the error's class, code and stack frames are kept.
  */
-import { findDatabaseError } from '../../db/index.ts'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
 
 const WITHHELD = 'Its message is withheld because it may contain a credential'
 

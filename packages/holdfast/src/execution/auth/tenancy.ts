@@ -15,22 +15,15 @@
  *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
  *       that opens one would also keep the previous release from starting.
  */
-import {
-  type Database,
-  isRollbackToSavepoint,
-  type Statement,
-  type Transaction,
-} from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  entryPointOf,
-  type Principal,
-  type RowMode,
-  type Rows,
-  type Service,
-  type HandlerExecutor,
-} from '../../model/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
+import type { Database, Transaction } from '../../db/database.ts'
+import { isRollbackToSavepoint } from '../../db/transaction.ts'
+import type { Statement } from '../../db/connection.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { entryPointOf } from '../../model/tenancy.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { HandlerExecutor, RowMode, Rows } from '../../model/executor.ts'
+import type { Service } from '../../model/service.ts'
+import { currentContext } from '../../telemetry/context.ts'
 import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
 
 /** Precedes each statement of the application. Its parameters are the role and the tenant. */

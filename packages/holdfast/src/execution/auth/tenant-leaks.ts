@@ -10,7 +10,7 @@
  *   L2. Only a comment in the database marks an object as intended. The mark then arrives with the
  *       migration that creates the object, and also applies to the previous release.
  */
-import type { Database } from '../../db/index.ts'
+import type { Database } from '../../db/database.ts'
 
 /** The result of `inspectTenantAccess`. */
 export interface TenantAccess {

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
-import type { TelemetryEvent } from '../../telemetry/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import { BackgroundLoop, type LoopOptions } from './background-loop.ts'
 
 function startLoop(options: Omit<LoopOptions, 'name'>) {

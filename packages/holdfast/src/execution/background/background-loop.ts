@@ -8,11 +8,13 @@
  *   L3. No error ends the loop. A failed step is followed by a backoff that wakeups do not shorten, so
  *       traffic cannot make a failing worker spin.
  */
-import { exponentialBackoffMs, pause, Wakeup } from '../../base/async/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
-import { reportError } from '../../telemetry/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { pause } from '../../base/async/pause.ts'
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { reportError } from '../../telemetry/report-error.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import type { BackgroundWorker } from './background-worker.ts'
 import { type Chore, type DueAt, IdleBackoff } from './idle-backoff.ts'
 

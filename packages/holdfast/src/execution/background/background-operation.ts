@@ -3,18 +3,14 @@
  */
 import {
   type BackgroundKind,
-  type ErrorDetails,
-  type FailedWork,
-  isSampled,
-  newTrace,
   type OperationContext,
-  reportError,
   runInContext,
-  type SpanAttributes,
-  type SpanLink,
-  type Trace,
-} from '../../telemetry/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+} from '../../telemetry/context.ts'
+import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
+import type { FailedWork } from '../../telemetry/events.ts'
+import { isSampled, newTrace, type Trace } from '../../telemetry/trace-context.ts'
+import type { SpanAttributes, SpanLink } from '../../telemetry/span.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
 export interface BackgroundOperationOptions extends Pick<

@@ -12,10 +12,10 @@
  *   I4. A worker that was woken polls normally for `IDLE_AFTER_MS`, so a wrong expression cannot
  *       cause more load than no backoff would.
  */
-import type { Database } from '../../db/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import type { World } from '../../base/world/index.ts'
-import type { Wakeup } from '../../base/async/index.ts'
+import type { Database } from '../../db/database.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { World } from '../../base/world/world.ts'
+import type { Wakeup } from '../../base/async/wakeup.ts'
 
 const IDLE_AFTER_MS = 5_000
 

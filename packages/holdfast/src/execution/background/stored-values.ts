@@ -2,27 +2,28 @@
  * Validates the application's values that background work stores, and reads them back.
  */
 import { hash } from 'node:crypto'
-import { toServerEncoding } from '../../db/index.ts'
-import { type Code, escapeText, HoldfastError, isError } from '../../base/errors/index.ts'
-import { describeIssues, type Principal, type Schema, type Upcasters } from '../../model/index.ts'
+import { toServerEncoding } from '../../db/server-encoding.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { describeIssues, type Schema } from '../../model/schema.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { Upcasters } from '../../model/contract.ts'
+import { mayHaveMarks } from '../../model/serialization/stored-json.ts'
 import {
-  mayHaveMarks,
   readStored,
   type Rejection,
-  type Serialized,
   serialize,
+  type Serialized,
   type SerializedWork,
   serializeWork,
-  unstorable,
-  validate,
-} from '../../model/serialization/index.ts'
-import {
-  describeSqlError,
-  listCombinedErrors,
-  redactMessage,
-  redactText,
-} from '../../telemetry/index.ts'
-import { parsePrincipal } from '../auth/index.ts'
+} from '../../model/serialization/serialize.ts'
+import { unstorable } from '../../model/serialization/encoder.ts'
+import { validate } from '../../model/serialization/validate.ts'
+import { describeSqlError } from '../../telemetry/sql-errors.ts'
+import { listCombinedErrors, redactMessage, redactText } from '../../telemetry/redact.ts'
+import { parsePrincipal } from '../auth/principal.ts'
 
 const ID_CHARS_MAX = 255
 const KEY_PREFIX_CHARS = 200

@@ -4,7 +4,7 @@
  * The simulator skips the time during which a system only waits (ADR 0041). It cannot learn from a
  * worker's timers when that wait ends, because workers poll.
  */
-import type { Service } from '../../model/index.ts'
+import type { Service } from '../../model/service.ts'
 
 /** A table whose rows become due at a time on the database's clock. */
 export interface DueWork {

@@ -1,7 +1,7 @@
 /**
  * The events that a transaction has emitted, before they are written to the outbox.
  */
-import type { Trace } from '../../telemetry/index.ts'
+import type { Trace } from '../../telemetry/trace-context.ts'
 
 /**
  * The time of a delayed delivery: milliseconds after the row is written, or milliseconds since the

@@ -1,10 +1,11 @@
 /**
  * The interface through which a service reaches its read replicas. `features/replicas` implements it.
  */
-import type { Deadline } from '../../base/time/index.ts'
-import type { Transaction } from '../../db/index.ts'
-import type { PositionSession } from '../../db/positions/index.ts'
-import type { Freshness, ReplicaSnapshot } from '../../model/index.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
+import type { Transaction } from '../../db/database.ts'
+import type { PositionSession } from '../../db/positions/session.ts'
+import type { Freshness } from '../../model/freshness.ts'
+import type { ReplicaSnapshot } from '../../model/replicas/replica-snapshot.ts'
 
 /** One execution of a query. */
 export interface ReadRequest<T> {

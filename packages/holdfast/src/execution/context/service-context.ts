@@ -4,25 +4,24 @@
  * The host builds one context per service, in production and in the simulator. The RPC and
  * messaging code accesses the process only through it.
  */
-import type {
-  ClientSource,
-  Environment,
-  ExternalCredentials,
-  Service,
-  System,
-  Use,
-} from '../../model/index.ts'
-import type { ErrorEvent, LogSink, TelemetryListener, Tracer } from '../../telemetry/index.ts'
-import type { Database } from '../../db/index.ts'
-import type { ExternalLeases } from '../../db/leases/index.ts'
-import type { World } from '../../base/world/index.ts'
+import type { ClientSource } from '../../model/own-client.ts'
+import type { Environment, Use } from '../../model/dependency.ts'
+import type { ExternalCredentials } from '../../model/external-credentials.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { ErrorEvent, TelemetryListener } from '../../telemetry/events.ts'
+import type { LogSink } from '../../telemetry/logger.ts'
+import type { Tracer } from '../../telemetry/tracer.ts'
+import type { Database } from '../../db/database.ts'
+import type { ExternalLeases } from '../../db/leases/lease.ts'
+import type { World } from '../../base/world/world.ts'
 import type { HandlerHooks } from './handler-hooks.ts'
 import type { MultipartParser } from './multipart.ts'
 import type { ReplicaRouter } from './replicas.ts'
-import type { Deadline } from '../../base/time/index.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
 import type { Role } from './role.ts'
 import type { ShardRouter } from './shards.ts'
-import type { OperatorOverrides } from '../../policy/index.ts'
+import type { OperatorOverrides } from '../../policy/overrides.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
 export interface ServiceContext {

@@ -2,8 +2,9 @@
  * The interface through which a sharded service reaches its shards. `features/sharding`
  * implements it.
  */
-import type { Transaction, TransactionOptions } from '../../db/index.ts'
-import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../model/index.ts'
+import type { Transaction, TransactionOptions } from '../../db/database.ts'
+import type { Sharding, ShardKeyFunction } from '../../model/sharding/sharding-options.ts'
+import type { ShardKeyContext } from '../../model/sharding/sharding.ts'
 
 /** A shard key in its canonical spelling, and its bucket. */
 export interface Placement {

@@ -1,8 +1,8 @@
 /**
  * Provides `use` for the contexts of handlers.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Dependency, Use } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Dependency, Use } from '../../model/dependency.ts'
 import type { ServiceContext } from './service-context.ts'
 
 /** Returns the `use` function of a running service. */

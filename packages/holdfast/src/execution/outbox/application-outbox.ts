@@ -8,19 +8,15 @@
  * Invariant: an event gets at least one row, or the emit throws. The check and the insert see the same subscriptions,
  * because reading them blocks every change until the transaction ends (S1 in `subscriptions.ts`).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Executor } from '../../db/index.ts'
-import {
-  type Contract,
-  describeUnknownOption,
-  type Event,
-  type EventOptions,
-  type NamedOperation,
-  producerOf,
-} from '../../model/index.ts'
-import { unstorable } from '../../model/serialization/index.ts'
-import { type Actor, currentActor } from '../../telemetry/index.ts'
-import type { PendingEvent } from '../context/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Executor } from '../../db/connection.ts'
+import type { Contract, Event, NamedOperation } from '../../model/contract.ts'
+import { describeUnknownOption } from '../../model/options.ts'
+import type { EventOptions } from '../../model/handler.ts'
+import { producerOf } from '../../model/system.ts'
+import { unstorable } from '../../model/serialization/encoder.ts'
+import { type Actor, currentActor } from '../../telemetry/context.ts'
+import type { PendingEvent } from '../context/pending-event.ts'
 import { BacklogGauge } from './backlog.ts'
 import { createEmitter, EVENTS_PER_TRANSACTION_MAX } from './emit-buffer.ts'
 import { type OutboxWrite, writeEvents, type WriterContext } from './writer.ts'

@@ -26,15 +26,14 @@
  *   L5. The age of the two accounts with the oldest events counts only against themselves. It takes
  *       three to show that the subscriber is behind.
  */
-import { Deadline } from '../../base/time/index.ts'
-import type { Contract, Event, EventEdge, Rows } from '../../model/index.ts'
-import {
-  type Database,
-  type Executor,
-  queryWithRelaySettings,
-  type Statement,
-} from '../../db/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Contract, Event } from '../../model/contract.ts'
+import type { EventEdge } from '../../model/system.ts'
+import type { Rows } from '../../model/executor.ts'
+import type { Database } from '../../db/database.ts'
+import type { Executor, Statement } from '../../db/connection.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type { Clock } from '../../base/world/world.ts'
 import { PARTITIONS, partitionsOf } from './partition.ts'
 import {
   heldParams,

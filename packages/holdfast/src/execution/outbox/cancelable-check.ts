@@ -5,8 +5,8 @@
  * no longer looks at that table, so it could deliver an event that an instance of 0.3 is canceling. Events that
  * were canceled earlier need no check, because the cancellation has deleted their outbox rows.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Database } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
 
 /** Checks that no stored event can still be canceled. @throws HF_MIGRATION_INCOMPATIBLE (effect none) */
 export async function verifyNoCancelableEvents(database: Database): Promise<void> {

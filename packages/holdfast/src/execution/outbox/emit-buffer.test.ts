@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { contract, event } from '../../model/index.ts'
+import { contract, event } from '../../model/contract.ts'
 import { createEmitter } from './emit-buffer.ts'
 
 test('emit rejects an unknown option and lists the valid ones', () => {

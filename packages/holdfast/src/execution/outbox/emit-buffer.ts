@@ -1,26 +1,19 @@
 /**
  * Buffers the events that a handler emits until its transaction writes them to the outbox.
  */
-import { toDueTime } from '../../base/time/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import {
-  type Contract,
-  describeIssues,
-  describeUnknownOption,
-  type EmitOptions,
-  type Event,
-  type NamedOperation,
-  type Stream,
-} from '../../model/index.ts'
-import { accountNameOf, currentContext } from '../../telemetry/index.ts'
-import { encodePrincipal } from '../auth/index.ts'
-import {
-  unstorable,
-  jsonOf,
-  type Serialization,
-  serializeWork,
-} from '../../model/serialization/index.ts'
-import type { BufferedEvent, DeliveryTime, PendingEvent } from '../context/index.ts'
+import { toDueTime } from '../../base/time/delay.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Contract, Event, NamedOperation } from '../../model/contract.ts'
+import { describeIssues } from '../../model/schema.ts'
+import { describeUnknownOption } from '../../model/options.ts'
+import type { EmitOptions } from '../../model/handler.ts'
+import type { Stream } from '../../model/event-sourcing/stream.ts'
+import { accountNameOf, currentContext } from '../../telemetry/context.ts'
+import { encodePrincipal } from '../auth/principal.ts'
+import { unstorable } from '../../model/serialization/encoder.ts'
+import { jsonOf, type Serialization, serializeWork } from '../../model/serialization/serialize.ts'
+import type { BufferedEvent, DeliveryTime, PendingEvent } from '../context/pending-event.ts'
 
 /** The run-time form of one member of `Emit`. */
 type EmitFunction = (payload: unknown, options?: EmitOptions) => void

@@ -8,10 +8,10 @@
  * Invariants:
  *   S1. It runs at most one statement every CHECK_INTERVAL_MS and reports at most once a minute.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Database } from '../../db/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
+import type { Clock } from '../../base/world/world.ts'
 
 const CHECK_INTERVAL_MS = 10_000
 

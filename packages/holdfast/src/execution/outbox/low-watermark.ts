@@ -31,9 +31,11 @@
  * A single-connection database cannot have a concurrent long-running transaction, so its watermarks
  * never advance.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { type Database, queryWithRelaySettings } from '../../db/index.ts'
-import { type Clock, parseDateMs } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Database } from '../../db/database.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type { Clock } from '../../base/world/world.ts'
+import { parseDateMs } from '../../base/world/timestamp.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,

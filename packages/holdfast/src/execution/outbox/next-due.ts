@@ -1,7 +1,7 @@
 /**
  * What an idle relay needs to notice new rows: a query for the next due row, and a channel.
  */
-import { isOwnedSql } from '../../db/index.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
 import type { Partition } from './partition.ts'
 import { heldParams, heldSql, IS_DELAYED, IS_READY, type WatermarkLookup } from './scan-bounds.ts'
 

@@ -10,7 +10,7 @@
  *
  * Source: the 32-bit FNV-1a hash (Fowler, Noll and Vo), applied to UTF-8 bytes.
  */
-import { fnv1aBytes, fnv1aString } from '../../base/world/index.ts'
+import { fnv1aBytes, fnv1aString } from '../../base/world/fnv.ts'
 
 /** One of an edge's queues. Messages with the same key stay in order within it. */
 export interface Partition {

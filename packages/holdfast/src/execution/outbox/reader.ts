@@ -14,14 +14,12 @@
  *   Q6. A shard returns no row of a bucket that it does not own.
  *   Q7. In a cluster, a row is returned only when its transaction is visible on every server.
  */
-import { assert } from '../../base/errors/index.ts'
-import {
-  type Database,
-  isOwnedSql,
-  queryWithRelaySettings,
-  type Statement,
-  withoutIndex,
-} from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Database } from '../../db/database.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type { Statement } from '../../db/connection.ts'
+import { withoutIndex } from '../../db/planner-hints.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,

@@ -2,7 +2,7 @@
  * The SQL conditions that find the rows of a partition, starting at its low watermark
  * (`low-watermark.ts`). Each refers to the relation `held`, which has one row for each partition.
  */
-import { withoutIndex } from '../../db/index.ts'
+import { withoutIndex } from '../../db/planner-hints.ts'
 import type { Partition } from './partition.ts'
 
 /** Where the scan for each kind of row starts. No row of that kind is below it. */

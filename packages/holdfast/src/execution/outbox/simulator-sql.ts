@@ -3,7 +3,7 @@
  *
  * The events of `ignored` routes do not count.
  */
-import type { DueWork } from '../background/index.ts'
+import type { DueWork } from '../background/stored-work.ts'
 import type { Route } from './subscriptions.ts'
 import { hasKeySql } from './waiting.ts'
 

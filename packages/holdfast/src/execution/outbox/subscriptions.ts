@@ -20,13 +20,15 @@
  *
  * Rejected alternatives are in ADR 0033.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { producerOf, type System } from '../../model/index.ts'
-import type { Database, Statement } from '../../db/index.ts'
-import { sleep, type World } from '../../base/world/index.ts'
-import type { ServiceContext } from '../context/index.ts'
-import { ABANDONED_MS } from '../work/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { producerOf, type System } from '../../model/system.ts'
+import type { Database } from '../../db/database.ts'
+import type { Statement } from '../../db/connection.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { World } from '../../base/world/world.ts'
+import type { ServiceContext } from '../context/service-context.ts'
+import { ABANDONED_MS } from '../work/orphans.ts'
 
 /** An event type and an edge that carries it. */
 export interface Route {

@@ -14,30 +14,19 @@
  *
  * Source: the sequenced dead-letter queue of Axon Framework, which also queues the later events of a key.
  */
-import {
-  type Database,
-  inMs,
-  isHeldSql,
-  isOwnedSql,
-  OPTIMIZATION_FENCE,
-  queryAllByIndex,
-  queryByIndex,
-  RANK_SQL,
-  type Statement,
-  WAITING_KEY_SQL,
-  withoutIndex,
-} from '../../db/index.ts'
+import type { Database } from '../../db/database.ts'
+import { inMs } from '../../db/sql-times.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE, withoutIndex } from '../../db/planner-hints.ts'
+import { queryAllByIndex, queryByIndex } from '../../db/planner-settings.ts'
+import { RANK_SQL } from '../../db/tables/work.ts'
+import type { Statement } from '../../db/connection.ts'
+import { WAITING_KEY_SQL } from '../../db/tables/outbox.ts'
 import { inboxId } from '../inbox-id.ts'
-import {
-  type ClaimedItem,
-  LEASE_MS_DEFAULT,
-  type Release,
-  RELEASE_COLUMNS,
-  RELEASE_SQL,
-  selectHeldAccounts,
-  toReleaseRow,
-  type WorkTable,
-} from '../work/index.ts'
+import type { ClaimedItem, WorkTable } from '../work/kind.ts'
+import { LEASE_MS_DEFAULT } from '../work/lease-duration.ts'
+import { type Release, RELEASE_COLUMNS, RELEASE_SQL, toReleaseRow } from '../work/transitions.ts'
+import { selectHeldAccounts } from '../work/crashes.ts'
 import { isListed } from './scan-bounds.ts'
 import { PAYLOAD_BYTES_SQL, type StoredEvent } from './stored-event.ts'
 

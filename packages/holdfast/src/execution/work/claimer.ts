@@ -10,10 +10,10 @@
  *   completions-are-independent: Each completion has its own fence. One that a claim has not applied, for whatever
  *     reason, takes its slot back and is repeated alone.
  */
-import { drainMicrotasks } from '../../base/world/index.ts'
-import { currentContext, runInContext } from '../../telemetry/index.ts'
-import { BackgroundLoop } from '../background/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { drainMicrotasks } from '../../base/world/promises.ts'
+import { currentContext, runInContext } from '../../telemetry/context.ts'
+import { BackgroundLoop } from '../background/background-loop.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import { type Claim, claim, type ClaimRequest } from './claim.ts'
 import { isolationMs } from './crashes.ts'
 import { toOwner } from './history.ts'

@@ -1,9 +1,11 @@
 /**
  * Decides what an error means for an attempt of any kind of work. It reads codes, and never the text of an error.
  */
-import { catalog, type Code, type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
-import { isOverridden, unwrapOverride } from '../../policy/index.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { type HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { isOverridden, unwrapOverride } from '../../policy/overrides.ts'
 
 /** `afterAttempt` in `retries.ts` says what follows from each class. */
 export type ErrorClass =

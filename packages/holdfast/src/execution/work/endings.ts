@@ -4,10 +4,10 @@
  * The value that they return is an error, which `Endings.accept` throws once the function has returned it.
  * It then takes the path of any other error: it rolls back an open transaction, and `classifyError` reads its code.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { type DueTime, toDueTime } from '../../base/time/index.ts'
-import type { AttemptEnding, EndingContext } from '../../model/index.ts'
-import { describeError } from '../background/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type DueTime, toDueTime } from '../../base/time/delay.ts'
+import type { AttemptEnding, EndingContext } from '../../model/attempt-ending.ts'
+import { describeError } from '../background/stored-values.ts'
 
 /** The value of `fail`. */
 class FailRequest extends HoldfastError implements AttemptEnding {

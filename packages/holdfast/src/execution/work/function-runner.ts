@@ -10,15 +10,11 @@
  *   R3. A function that can see its signal, and returns after an abort, may have stopped early. Its result is
  *       therefore discarded. A function that never looks at its signal has finished its work when it returns.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { TimedSignal } from '../../base/world/index.ts'
-import {
-  createLogger,
-  currentContext,
-  type OperationContext,
-  runInContext,
-} from '../../telemetry/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { TimedSignal } from '../../base/world/wait.ts'
+import { createLogger } from '../../telemetry/logger.ts'
+import { currentContext, type OperationContext, runInContext } from '../../telemetry/context.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 
 /** The time that an attempt has to save its work once it is being handed over to another worker. */
 export const HANDOVER_MS = 2_000

@@ -8,8 +8,9 @@
  *   G3. A write whose row is locked or fenced, or that the database rejects, neither blocks nor fails the others.
  *       Whatever a group has not applied is repeated alone.
  */
-import { drainMicrotasks } from '../../base/world/index.ts'
-import { type Database, queryByIndex } from '../../db/index.ts'
+import { drainMicrotasks } from '../../base/world/promises.ts'
+import type { Database } from '../../db/database.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
 
 /** A group takes no more writes once it has this many characters. The worker's slots bound their number. */
 const GROUP_CHARS_MAX = 1_000_000

@@ -3,9 +3,11 @@
  * finds cancellations and wakeups. It has its own connection, so that a busy pool does not cost items their leases.
  */
 import { unconfirmedMsMax } from './lease-duration.ts'
-import { type Database, isHeldSql, isOwnedSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
-import { BackgroundLoop } from '../background/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import type { Database } from '../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { BackgroundLoop } from '../background/background-loop.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
 import { storeRenewalsSql } from './renewals.ts'

@@ -8,11 +8,11 @@
  *       a `retryAfter` replaces the one before it, so that polling does not push out the errors.
  */
 import { LEASE_EXPIRED } from './lease-duration.ts'
-import { epochMs } from '../../db/index.ts'
-import type { Code } from '../../base/errors/index.ts'
-import { redactStack } from '../../telemetry/index.ts'
-import { describeError, toStorableLines } from '../background/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { redactStack } from '../../telemetry/redact.ts'
+import { describeError, toStorableLines } from '../background/stored-values.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import { errorCodeOf, unwrapError } from './classify-error.ts'
 
 const RECORDS = { max: 10, first: 3 }

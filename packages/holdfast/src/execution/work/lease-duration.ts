@@ -1,7 +1,7 @@
 /**
  * The length of a worker's leases. Each lease stores its own end, so workers with different lengths can share a queue.
  */
-import type { ServiceContext } from '../context/index.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 
 /** How long a lease lasts after its last renewal, unless the worker has the option `lease`. */
 export const LEASE_MS_DEFAULT = 15_000

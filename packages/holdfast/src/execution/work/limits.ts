@@ -1,9 +1,9 @@
 /**
  * The limits of a queue, as they apply on one database. `db/queue/claim.sql` enforces those that instances share.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Statement } from '../../db/index.ts'
-import type { QueueLimits } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Statement } from '../../db/connection.ts'
+import type { QueueLimits } from '../../model/work-queue.ts'
 import type { Keyed } from './kind.ts'
 
 const SLOTS_DEFAULT = { perName: 20, perWorker: 100 }

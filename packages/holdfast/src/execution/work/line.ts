@@ -2,9 +2,9 @@
  * What one worker knows about one line: which of its items it runs, when to ask for more, and what to ask. It does no
  * I/O.
  */
-import { type ActiveOverride, NO_OVERRIDES } from '../../policy/index.ts'
-import type { OperationContext } from '../../telemetry/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { type ActiveOverride, NO_OVERRIDES } from '../../policy/overrides.ts'
+import type { OperationContext } from '../../telemetry/context.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import type { LineReport } from './claim.ts'
 import { isolationMs } from './crashes.ts'
 import type { ClaimedItem, Outcome, QueueDefinition } from './kind.ts'

@@ -7,9 +7,10 @@
  * Invariant: an item is released only if its `owner` is a claim that has failed in this process. No attempt is ever
  * created for such a claim, and no other claim has the same owner (`ClaimRequest.owner`).
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { isHeldSql, isOwnedSql, USE_TIMER_INDEX } from '../../db/index.ts'
-import type { ServiceContext } from '../context/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { USE_TIMER_INDEX } from '../../db/planner-hints.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 import type { DeclaredQueue, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
 import { select } from './poll.ts'

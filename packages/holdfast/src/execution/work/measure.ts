@@ -5,15 +5,11 @@
  * No index orders a queue by age, so the age of its oldest item is estimated from three samples: the
  * first lanes in the order of the index, the lanes whose turn is next, and the earliest timer and lease.
  */
-import {
-  type Database,
-  inMs,
-  isOwnedSql,
-  MAY_BE_STUCK_SQL,
-  queryWithRelaySettings,
-  RANK_SQL,
-  STUCK_AFTER_SQL,
-} from '../../db/index.ts'
+import type { Database } from '../../db/database.ts'
+import { inMs } from '../../db/sql-times.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { MAY_BE_STUCK_SQL, RANK_SQL, STUCK_AFTER_SQL } from '../../db/tables/work.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
 import type { QueueDefinition } from './kind.ts'
 import { SCOPE_SQL } from './limits.ts'
 import { selectOne } from './poll.ts'

@@ -8,16 +8,14 @@
  *   O1. A backlog, a limit or a pause orphans nothing, because a worker's heartbeat does not depend on its progress.
  *   O2. The search changes nothing, and reads a bounded number of rows for each name.
  */
-import { assert } from '../../base/errors/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
-import {
-  type Database,
-  epochMs,
-  isOwnedSql,
-  queryWithRelaySettings,
-  RANK_SQL,
-  sqlTag,
-} from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import { RANK_SQL } from '../../db/tables/work.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
 
 /** The interval at which an instance confirms the jobs and the subscriptions that it declares. */
 export const HEARTBEAT_MS = 10_000

@@ -11,21 +11,18 @@
  *       skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
  */
 import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
-import { assert } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { atMs, epochMs } from '../../db/sql-times.ts'
+import type { Database } from '../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
 import {
-  atMs,
-  type Database,
-  epochMs,
-  isHeldSql,
-  isOwnedSql,
   OPTIMIZATION_FENCE,
-  queryAllByIndex,
-  queryByIndex,
-  sqlTag,
   USE_BREAKER_EXPIRY_INDEX,
   USE_START_EXPIRY_INDEX,
   USE_TIMER_INDEX,
-} from '../../db/index.ts'
+} from '../../db/planner-hints.ts'
+import { queryAllByIndex, queryByIndex } from '../../db/planner-settings.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
 import {
   CRASHES_PARKED,
   type HeldAccount,

@@ -5,15 +5,12 @@
  *   starts-count-from-the-call: A start counts against a rate from its claim until a whole window after its function
  *     was called. A slow commit or a pause therefore cannot move two batches of starts into one window.
  */
-import { assert } from '../../base/errors/index.ts'
-import {
-  type Database,
-  epochMs,
-  inMs,
-  isHeldSql,
-  queryByIndex,
-  type Statement,
-} from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs, inMs } from '../../db/sql-times.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import type { Statement } from '../../db/connection.ts'
 
 /** What is stored about a scope. Times are by the database's clock. */
 export interface ScopeUsage {

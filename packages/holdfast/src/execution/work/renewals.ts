@@ -8,7 +8,7 @@
  *
  * Each function returns SQL that does nothing for a kind without `hasRenewals`.
  */
-import { inMs } from '../../db/index.ts'
+import { inMs } from '../../db/sql-times.ts'
 import type { WorkTable } from './kind.ts'
 
 /** Returns the statement that renews `leases`, a `from` item with the columns `id`, `owner` and `"leaseMs"`. */

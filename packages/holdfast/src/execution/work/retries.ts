@@ -1,12 +1,12 @@
 /**
  * Decides what happens to a job, a step or an event after an attempt that has not completed it. It does no I/O.
  */
-import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { DueTime } from '../../base/time/index.ts'
-import { FIRST_RETRY_MS, type RetryPolicy } from '../../model/index.ts'
-import { isOverridden } from '../../policy/index.ts'
-import { describeError } from '../background/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { DueTime } from '../../base/time/delay.ts'
+import { FIRST_RETRY_MS, type RetryPolicy } from '../../model/retry-policy.ts'
+import { isOverridden } from '../../policy/overrides.ts'
+import { describeError } from '../background/stored-values.ts'
 import { type ErrorClass, errorCodeOf, unwrapError } from './classify-error.ts'
 import { RetryRequest } from './endings.ts'
 import { InterruptedError } from './function-runner.ts'

@@ -3,9 +3,12 @@
  * that every kind of work keeps the columns consistent in the same way.
  */
 import { appendRecordSql, type AttemptRecord } from './history.ts'
-import type { Code } from '../../base/errors/index.ts'
-import type { DueTime } from '../../base/time/index.ts'
-import { atMs, type Database, inMs, OPTIMIZATION_FENCE, queryByIndex } from '../../db/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { DueTime } from '../../base/time/delay.ts'
+import { atMs, inMs } from '../../db/sql-times.ts'
+import type { Database } from '../../db/database.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
 

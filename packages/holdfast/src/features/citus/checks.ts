@@ -2,9 +2,10 @@
  * Finds what keeps a guarantee from holding on Citus. A start checks only the declaration and the
  * coordinator, so that it succeeds while a worker restarts. `holdfast doctor` also asks the workers.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { ClusterProblem, Database, Transaction } from '../../db/index.ts'
-import type { Service } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { ClusterProblem } from '../../db/distribution.ts'
+import type { Database, Transaction } from '../../db/database.ts'
+import type { Service } from '../../model/service.ts'
 import { HAS_CITUS, hasCitus } from './install.ts'
 
 const READ = { timeoutMs: 20_000, readOnly: true }

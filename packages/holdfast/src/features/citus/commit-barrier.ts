@@ -14,10 +14,13 @@
  * Rejected: a marker row beside the application's rows, on which later work waits. It needs the key of
  * every transaction, covers only that key, and has to be deleted again (ADR 0105).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import { sleep, type World } from '../../base/world/index.ts'
-import { type ConnectionPool, databaseError, PooledConnection } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { World } from '../../base/world/world.ts'
+import type { ConnectionPool } from '../../db/connection.ts'
+import { databaseError } from '../../db/sqlstate.ts'
+import { PooledConnection } from '../../db/pooled-connection.ts'
 import { normalizeError } from './errors.ts'
 import { UNFINISHED_SQLSTATE } from './install.ts'
 

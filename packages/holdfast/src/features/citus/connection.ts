@@ -10,19 +10,16 @@
  *   W4. The statements of a script are sent one by one, because Citus forwards the whole text of a
  *       query for many kinds of DDL.
  */
-import { HoldfastError, isError } from '../../base/errors/index.ts'
-import {
-  type Connection,
-  type ConnectionPool,
-  qualify,
-  runTogether,
-  sanitizeSql,
-  splitScript,
-  sqlTag,
-  type Statement,
-} from '../../db/index.ts'
-import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/index.ts'
-import type { Rows } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Connection, ConnectionPool, Statement } from '../../db/connection.ts'
+import { qualify } from '../../db/framework-schema.ts'
+import { runTogether } from '../../db/pooled-connection.ts'
+import { sanitizeSql } from '../../db/statement-span.ts'
+import { splitScript } from '../../db/migrations/sql-script.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../execution/auth/tenancy.ts'
+import type { Rows } from '../../model/executor.ts'
 import { normalizeError } from './errors.ts'
 import { TWO_PHASE_SETTING } from './install.ts'
 

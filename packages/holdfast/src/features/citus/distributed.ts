@@ -1,8 +1,9 @@
 /**
  * The declaration of a database whose tables Citus distributes.
  */
-import { type Distribution, openDatabase } from '../../db/index.ts'
-import type { DatabaseDeclaration } from '../../model/index.ts'
+import type { Distribution } from '../../db/distribution.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import type { DatabaseDeclaration } from '../../model/executor.ts'
 import { inspectCluster, verifyTenantRole, verifyService } from './checks.ts'
 import { CommitBarrier } from './commit-barrier.ts'
 import { withCitusStatements } from './connection.ts'

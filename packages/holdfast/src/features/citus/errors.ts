@@ -4,7 +4,7 @@
  * Citus uses internal_error for lost connections and for SQL that it does not support, and forwards only
  * the text of a worker's error. This is therefore the one place that reads the message of an error.
  */
-import { isError } from '../../base/errors/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
 
 /** The routine that forwards a worker's error. */
 const FORWARDED = 'ReportResultError'

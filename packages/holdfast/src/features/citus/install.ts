@@ -17,8 +17,10 @@
  *       therefore finished if its rows are gone.
  *   T4. The objects also work without the extension, so that it can be added while the service runs.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { qualify, type Transaction, type WithLock } from '../../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { qualify } from '../../db/framework-schema.ts'
+import type { Transaction } from '../../db/database.ts'
+import type { WithLock } from '../../db/migrations/migration-steps.ts'
 
 /** The SQLSTATE of `hf.finish_commits` if it gives up. */
 export const UNFINISHED_SQLSTATE = 'HF0C1'

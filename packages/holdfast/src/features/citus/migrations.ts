@@ -1,7 +1,8 @@
 /**
  * Lets the same migrations run on Citus and on a database without it.
  */
-import { splitScript, type Transaction } from '../../db/index.ts'
+import { splitScript } from '../../db/migrations/sql-script.ts'
+import type { Transaction } from '../../db/database.ts'
 import { hasCitus } from './install.ts'
 
 const CITUS_CALL =

@@ -1,31 +1,28 @@
 /**
  * Attaches streams, projections and followers to the core.
  */
-import type { Feature } from '../../host/index.ts'
-import type { ServiceHooks } from '../../execution/context/index.ts'
-import { projectionLabel } from '../../model/index.ts'
+import type { Feature } from '../../host/feature.ts'
+import type { ServiceHooks } from '../../execution/context/service-context.ts'
+import { projectionLabel } from '../../model/event-sourcing/projection.ts'
 import { noStreamHooks } from '../usage/no-streams.ts'
 import { IS_USED } from '../usage/usage.ts'
-import { createBackfillWorker, FOLLOWER_HOOKS, FOLLOWER_MIGRATIONS } from './followers/index.ts'
+import { createBackfillWorker } from './followers/backfill.ts'
+import { FOLLOWER_HOOKS } from './followers/live.ts'
+import { FOLLOWER_MIGRATIONS } from './followers/tables.ts'
 import { measureFollowers, measureStreams } from './measure.ts'
-import {
-  createProjectionReader,
-  createProjectionWorker,
-  listProjections,
-  projectAppended,
-  PROJECTION_MIGRATIONS,
-  PROJECTION_OPERATIONS,
-  ProjectionGuard,
-} from './projections/index.ts'
+import { createProjectionReader } from './projections/reader.ts'
+import { createProjectionWorker } from './projections/worker.ts'
+import { listProjections } from './projections/status.ts'
+import { projectAppended } from './projections/inline.ts'
+import { PROJECTION_MIGRATIONS } from './projections/tables.ts'
+import { PROJECTION_OPERATIONS } from './projections/admin-operations.ts'
+import { ProjectionGuard } from './projections/guard.ts'
 import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
-import {
-  bindStreamReader,
-  bindStreamWriter,
-  reportSavepoints,
-  STREAM_MIGRATIONS,
-  STREAM_OPERATIONS,
-  StreamTransactionWriter,
-} from './streams/index.ts'
+import { bindStreamReader, bindStreamWriter } from './streams/access.ts'
+import { reportSavepoints } from './streams/savepoints.ts'
+import { STREAM_MIGRATIONS } from './streams/tables.ts'
+import { STREAM_OPERATIONS } from './streams/admin-operations.ts'
+import { Writer as StreamTransactionWriter } from './streams/writer.ts'
 
 /** Adds `streams` and `projections`. Inline projections run after the streams have been closed. */
 const STREAM_HOOKS: ServiceHooks = {

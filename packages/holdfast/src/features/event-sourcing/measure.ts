@@ -1,9 +1,15 @@
 /**
  * Reads the sizes of a service's streams and the progress of its followers.
  */
-import { type Database, isOwnedSql, queryWithRelaySettings } from '../../db/index.ts'
-import type { DatabaseSnapshot, FollowerSnapshot, StreamCounts } from '../../host/metrics/index.ts'
-import type { Service } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type {
+  DatabaseSnapshot,
+  FollowerSnapshot,
+  StreamCounts,
+} from '../../host/metrics/snapshot.ts'
+import type { Service } from '../../model/service.ts'
 
 /** The most streams of one kind that are counted. */
 const STREAMS_MAX = 10_000

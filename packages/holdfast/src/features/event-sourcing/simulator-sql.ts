@@ -1,10 +1,10 @@
 /**
  * The SQL with which the simulator waits for projections and followers, and reads streams.
  */
-import { isOwnedSql } from '../../db/index.ts'
-import type { DueWork } from '../../execution/background/index.ts'
-import { projectionLabel } from '../../model/index.ts'
-import { CLAIM_MS } from './followers/index.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import type { DueWork } from '../../execution/background/stored-work.ts'
+import { projectionLabel } from '../../model/event-sourcing/projection.ts'
+import { CLAIM_MS } from './followers/backfill.ts'
 
 /** A projection that has failed more often than this needs an operator. */
 const PROJECTION_ATTEMPTS_MAX = 5

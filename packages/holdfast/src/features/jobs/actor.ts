@@ -1,8 +1,8 @@
 /**
  * Decides for whom a call starts or changes work: the current principal, or a tenant that the caller names.
  */
-import type { StoredValues } from '../../execution/background/index.ts'
-import type { Actor } from '../../telemetry/index.ts'
+import type { StoredValues } from '../../execution/background/stored-values.ts'
+import type { Actor } from '../../telemetry/context.ts'
 
 interface Access {
   readonly principal: Actor | undefined

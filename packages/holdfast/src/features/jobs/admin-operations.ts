@@ -3,14 +3,13 @@
  *
  * They depend only on what the database holds, so they also reach jobs that no release declares.
  */
-import { HoldfastError, plural } from '../../base/errors/index.ts'
-import { auditStatement, type Database, isOwnedSql } from '../../db/index.ts'
-import {
-  addQueueCounts,
-  type AttemptRecord,
-  measureQueues,
-  type QueueCounts,
-} from '../../execution/work/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { plural } from '../../base/errors/plural.ts'
+import { auditStatement } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { addQueueCounts, measureQueues, type QueueCounts } from '../../execution/work/measure.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
 import {
   type AdminOperations,
   change,
@@ -19,8 +18,9 @@ import {
   type OperationCall,
   read,
   withoutKey,
-} from '../../host/index.ts'
-import { JOB_STATUSES, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+} from '../../host/operation.ts'
+import { JOB_STATUSES } from '../../model/jobs/job-client.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import {
   findJobs,
   type JobPayloads,

@@ -1,9 +1,12 @@
 /**
  * What operators see of the jobs of all tenants in one database.
  */
-import { type Database, epochMs } from '../../db/index.ts'
-import { type AttemptRecord, cooldownEndSql, isStuckSql } from '../../execution/work/index.ts'
-import { type JobProgress, type JobStatus, RISKS, type WorkPage } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
+import { cooldownEndSql, isStuckSql } from '../../execution/work/measure.ts'
+import type { JobProgress, JobStatus } from '../../model/jobs/job-client.ts'
+import { RISKS, type WorkPage } from '../../model/jobs/work-filter.ts'
 import { ACTIONS, isBreakerOpenSql } from './changes.ts'
 import type { JobParent } from './enqueue.ts'
 import { REVISION_SQL } from './revisions.ts'

@@ -10,17 +10,18 @@
  *   A5. A job that was erased never runs again, and no parent finds it.
  *   A6. An ID accepts no risk (`risks.ts`). Only `allow` does.
  */
-import { type Executor, isHeldSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
+import type { Executor } from '../../db/connection.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
 import {
   CANCEL_SQL,
-  cooldownEndSql,
   IS_OUTCOME_UNKNOWN_SQL,
-  lockStatement,
   RETRY_SQL,
-  SCOPE_SQL,
   setStatusSql,
-} from '../../execution/work/index.ts'
-import type { ChangeReport, RepairOptions } from '../../model/index.ts'
+} from '../../execution/work/transitions.ts'
+import { cooldownEndSql } from '../../execution/work/measure.ts'
+import { lockStatement, SCOPE_SQL } from '../../execution/work/limits.ts'
+import type { ChangeReport, RepairOptions } from '../../model/jobs/work-filter.ts'
 import { eraseKeysSql } from './erase-keys.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {

@@ -1,25 +1,28 @@
 /**
  * Implements the `jobs` object.
  */
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
-import { scopeOf, setRateStatement } from '../../execution/work/index.ts'
-import {
-  assertKnownOptions,
-  type ChangeReport,
-  type EnqueueOptions,
-  type Job,
-  type JobFilter,
-  type JobReader,
-  type JobReference,
-  type JobSnapshot,
-  type JobWaiter,
-  type JobWriter,
-  type KeyRate,
-  type ListOptions,
-  resolveKeyRate,
-  type TenantOption,
-  type WorkPage,
-} from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { scopeOf } from '../../execution/work/limits.ts'
+import { setRateStatement } from '../../execution/work/rates.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type {
+  ChangeReport,
+  ListOptions,
+  TenantOption,
+  WorkPage,
+} from '../../model/jobs/work-filter.ts'
+import type {
+  EnqueueOptions,
+  JobFilter,
+  JobReader,
+  JobReference,
+  JobSnapshot,
+  JobWaiter,
+  JobWriter,
+} from '../../model/jobs/job-client.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { type KeyRate, resolveKeyRate } from '../../model/work-queue.ts'
 import { changeJobs, type JobAction, REFUSALS } from './changes.ts'
 import { enqueueJobs, type JobAccess } from './enqueue.ts'
 import {

@@ -3,8 +3,10 @@
  *
  * A row is never deleted, so a trigger that enqueues keeps working while no worker runs.
  */
-import { IS_UNRECORDED_SQL, sqlTag, type Statement } from '../../db/index.ts'
-import type { Job } from '../../model/index.ts'
+import { IS_UNRECORDED_SQL } from '../../db/emptied-schema.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import type { Statement } from '../../db/connection.ts'
+import type { Job } from '../../model/jobs/job.ts'
 
 /** `$1` has the rows as JSON. `$2` is true if they replace stored rows that differ. */
 const DECLARE = `

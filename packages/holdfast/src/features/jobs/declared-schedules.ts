@@ -9,16 +9,15 @@
  *       them, and replaces them only if no instance that declares them responds (ADR 0039).
  *   D2. Nothing is written while all instances agree.
  */
-import {
-  atMs,
-  type Database,
-  epochMs,
-  queryByIndex,
-  SERVICE_BUCKET,
-  sqlTag,
-} from '../../db/index.ts'
-import { awaitQueries, copyForAttempt } from '../../execution/index.ts'
-import { type Job, slotsOf } from '../../model/index.ts'
+import { atMs, epochMs } from '../../db/sql-times.ts'
+import type { Database } from '../../db/database.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { SERVICE_BUCKET } from '../../db/tables/buckets.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import { awaitQueries } from '../../execution/own-client.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { slotsOf } from '../../model/schedules/timing.ts'
 import type { AnyJobContext } from './attempt.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
 

@@ -2,8 +2,8 @@
  * Removes the keys of erased jobs and runs from the queue's other tables. A rate from `setRate` stays, because it is
  * the application's configuration.
  */
-import { isHeldSql } from '../../db/index.ts'
-import { SCOPE_SQL } from '../../execution/work/index.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { SCOPE_SQL } from '../../execution/work/limits.ts'
 
 /** Skips the rows that a worker is changing, because waiting could deadlock. Those rows expire by themselves. */
 const deleteSql = (table: string, condition: string): string => `

@@ -4,7 +4,7 @@
  * A business rejection is not a failure: `abort`, a cancellation and a declared error end a run as its author has
  * intended. The SQL refers to a row of `hf.job`, and a job's checkpoint is never parsed.
  */
-import type { WorkflowFailure } from '../../model/index.ts'
+import type { WorkflowFailure } from '../../model/workflows/workflow-client.ts'
 
 const FAILURE_REASONS: readonly WorkflowFailure['reason'][] = ['failed', 'timeout']
 

@@ -4,12 +4,13 @@
  * A slow statement and a database that has stopped responding both end in a timeout, but only the first is a failure
  * of the work. So a timeout counts only if the application's code has started, and a small write succeeds afterward.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { findDatabaseError, type FinalStatement, type Transaction } from '../../db/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { executeTransaction } from '../../execution/index.ts'
-import { classifyError } from '../../execution/work/index.ts'
-import type { ClientSource } from '../../model/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import type { FinalStatement, Transaction } from '../../db/database.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { executeTransaction } from '../../execution/idempotent-transaction.ts'
+import { classifyError } from '../../execution/work/classify-error.ts'
+import type { ClientSource } from '../../model/own-client.ts'
 import { fence, type FenceForm, type JobLease } from './lease.ts'
 import { withFenceSettings, withShortLockWaits } from './lock-waits.ts'
 import { addReceipts } from './receipts.ts'

@@ -6,18 +6,19 @@
  *   F2. No mistake widens a change: neither an unknown field, nor `undefined`, an empty text or an empty filter.
  */
 import { types } from 'node:util'
-import { IN_CURRENT_BUCKET } from '../../db/index.ts'
-import type { StoredValues } from '../../execution/background/index.ts'
-import { breakerThresholds } from '../../execution/work/index.ts'
-import {
-  assertKnownOptions,
-  type Job,
-  type ListOptions,
-  type RepairOptions,
-  type TenantOption,
-  type WorkFilter,
-} from '../../model/index.ts'
-import { unstorable, writeStoredJson } from '../../model/serialization/index.ts'
+import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
+import type { StoredValues } from '../../execution/background/stored-values.ts'
+import { breakerThresholds } from '../../execution/work/measure.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type {
+  ListOptions,
+  RepairOptions,
+  TenantOption,
+  WorkFilter,
+} from '../../model/jobs/work-filter.ts'
+import { unstorable } from '../../model/serialization/encoder.ts'
+import { writeStoredJson } from '../../model/serialization/stored-json.ts'
 import { checkRisks } from './risks.ts'
 import type { Selection, WorkKind } from './selection.ts'
 import type { CallerStore } from './store.ts'

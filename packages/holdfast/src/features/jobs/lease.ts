@@ -7,8 +7,13 @@
  *       transaction commits before it or not at all.
  *   F2. It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { inMs, isHeldSql, sqlTag, type Statement } from '../../db/index.ts'
-import { appendRecordSql, type Lease, renewSql } from '../../execution/work/index.ts'
+import { inMs } from '../../db/sql-times.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import type { Statement } from '../../db/connection.ts'
+import { appendRecordSql } from '../../execution/work/history.ts'
+import type { Lease } from '../../execution/work/kind.ts'
+import { renewSql } from '../../execution/work/transitions.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {

@@ -5,11 +5,15 @@
  * stop or repeat work.
  */
 import { hash } from 'node:crypto'
-import { type Database, IS_UNRECORDED_SQL, queryWithRelaySettings, sqlTag } from '../../db/index.ts'
-import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import { IS_UNRECORDED_SQL } from '../../db/emptied-schema.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../execution/background/background-worker.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../../execution/work/orphans.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import { declareStatement } from './declarations.ts'
 import { encodeLimits } from './stored-limits.ts'
 

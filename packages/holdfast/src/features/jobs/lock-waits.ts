@@ -8,13 +8,9 @@
  * Rejected alternative: `nowait`. It does not cover the trigger that wakes a parent, and a run that receives events
  * all the time would never get its row.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
-import {
-  type Database,
-  type FinalStatement,
-  LOCK_MS_DEFAULT,
-  setLockTimeout,
-} from '../../db/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Database, FinalStatement } from '../../db/database.ts'
+import { LOCK_MS_DEFAULT, setLockTimeout } from '../../db/transaction.ts'
 
 /** The short wait outlasts the worker's own statements, and the long one an ordinary request's transaction. */
 const WAIT_MS = { short: 100, long: 1_000 }

@@ -1,7 +1,7 @@
 /**
  * Finds the jobs, runs and schedules that are due, but that no live worker declares (`execution/work/orphans.ts`).
  */
-import { isOwnedSql } from '../../db/index.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
 import {
   ORPHAN_CUTOFF_SQL,
   ORPHAN_SCAN_ROWS,
@@ -9,8 +9,9 @@ import {
   selectLeased,
   selectOverdue,
   selectStoredNames,
-} from '../../execution/work/index.ts'
-import { scheduleJobName, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+} from '../../execution/work/orphans.ts'
+import { scheduleJobName } from '../../model/schedules/schedule-job.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { liveVersionSql } from './live-workers.ts'
 
 const UNFINISHED = ['scheduled', 'ready', 'running', 'blocked', 'parked']

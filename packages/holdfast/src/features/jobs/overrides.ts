@@ -1,17 +1,15 @@
 /**
  * Lets operators and the application pause or limit the name of a job or a workflow.
  */
-import { uuid, type World } from '../../base/world/index.ts'
-import type { Executor } from '../../db/index.ts'
-import { type OverrideTarget, setLastingOverride } from '../../host/index.ts'
-import {
-  assertKnownOptions,
-  type Job,
-  jobOperation,
-  type OverrideOptions,
-  WORKER,
-  type WorkOverride,
-} from '../../model/index.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
+import type { Executor } from '../../db/connection.ts'
+import type { OverrideTarget } from '../../host/overrides/targets.ts'
+import { setLastingOverride } from '../../host/overrides/operations.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import { type Job, jobOperation } from '../../model/jobs/job.ts'
+import type { OverrideOptions, WorkOverride } from '../../model/jobs/work-filter.ts'
+import { WORKER } from '../../model/worker.ts'
 import { type Call, readTenant } from './filter.ts'
 import { withJsonRows } from './store.ts'
 

@@ -6,13 +6,15 @@
  * Invariant: a receipt is stored with the transaction that emits its event, or before the call that returned it
  * resolves.
  */
-import { PLACEHOLDER_SQL, RECEIPT_LIFETIME_MS } from '../../db/positions/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
-import { epochMs, type Statement } from '../../db/index.ts'
-import { usesReceipts } from '../../execution/index.ts'
-import type { Call } from '../../model/index.ts'
-import { backgroundReceipts, type CallFactory } from '../../rpc/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { PLACEHOLDER_SQL, RECEIPT_LIFETIME_MS } from '../../db/positions/receipts.ts'
+import { currentContext } from '../../telemetry/context.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { Statement } from '../../db/connection.ts'
+import { usesReceipts } from '../../execution/receipts.ts'
+import type { Call } from '../../model/handler.ts'
+import { backgroundReceipts } from '../../rpc/client/positions.ts'
+import type { CallFactory } from '../../rpc/client/client.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { withShortLockWaits } from './lock-waits.ts'
 
 type JobKey = Readonly<Record<'name' | 'tenant' | 'id', string>>

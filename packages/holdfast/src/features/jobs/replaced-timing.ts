@@ -2,10 +2,10 @@
  * Keeps the overdue slots of a schedule whose times are replaced. The row's context remembers the old expression,
  * which applies up to the replacement. The new expression has no slots before that.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { Slots } from '../../base/time/index.ts'
-import { epochMs } from '../../db/index.ts'
-import { parseTiming, slotsOf } from '../../model/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { Slots } from '../../base/time/slots.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { parseTiming, slotsOf } from '../../model/schedules/timing.ts'
 
 /** The previous times of a schedule. */
 export interface ReplacedTiming {

@@ -1,9 +1,9 @@
 /**
  * Gives work the retention of the worker that runs it, if it was started from a declaration without `run`.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { ClaimedItem } from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { ClaimedItem } from '../../execution/work/kind.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import type { WriteRetrier } from './write-retrier.ts'
 
 /** $1, $2 and $3 are the primary key, and $4 is the retention in milliseconds. */

@@ -8,9 +8,9 @@
  *   V3. The revision of a set of rows is the time of its preview, by the database's clock.
  *   V4. A revision depends on no payload, so every user may see it.
  */
-import { usageError } from '../../base/errors/index.ts'
-import type { Database } from '../../db/index.ts'
-import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
+import { usageError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
+import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/transitions.ts'
 import { type Bind, ENDED_AT_SQL } from './selection.ts'
 
 /** Converts a time to the text of its microseconds since the Unix epoch. */

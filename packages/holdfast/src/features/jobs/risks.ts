@@ -2,10 +2,10 @@
  * The one rule for every repair (ADR 0135): work runs again only if each of its risks has been named. This file has the
  * risks of a job, and `../workflows/repair.ts` finds those of a run. The SQL refers to a row of `hf.job`.
  */
-import { usageError } from '../../base/errors/index.ts'
-import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
-import type { Parameters } from '../../host/index.ts'
-import { type Risk, RISKS } from '../../model/index.ts'
+import { usageError } from '../../base/errors/error.ts'
+import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/transitions.ts'
+import type { Parameters } from '../../host/parameters.ts'
+import { type Risk, RISKS } from '../../model/jobs/work-filter.ts'
 
 /** A risk of some work. `problem` continues a sentence whose subject is that work, and never quotes a payload. */
 export interface FoundRisk {

@@ -1,15 +1,14 @@
 /**
  * Lists stored schedules in the order of their primary key, for code and for operators.
  */
-import { InvalidTokenError } from '../../base/errors/index.ts'
-import { toDate } from '../../base/world/index.ts'
-import { type Executor, IN_CURRENT_BUCKET } from '../../db/index.ts'
-import {
-  assertKnownOptions,
-  type JobReader,
-  scheduleJobName,
-  WORKFLOW_JOB_PREFIX,
-} from '../../model/index.ts'
+import { InvalidTokenError } from '../../base/errors/error.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import type { Executor } from '../../db/connection.ts'
+import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type { JobReader } from '../../model/jobs/job-client.ts'
+import { scheduleJobName } from '../../model/schedules/schedule-job.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { type Call, checkPage, findDeclared, readTenant } from './filter.ts'
 import { SELECT_SCHEDULES, type StoredSchedule } from './schedule-store.ts'
 import { buildStatement, listSql } from './selection.ts'

@@ -1,26 +1,23 @@
 /**
  * The operator actions on schedules. Times are in ISO 8601.
  */
-import { usageError } from '../../base/errors/index.ts'
-import { formatTimestamp } from '../../base/world/index.ts'
-import { auditStatement, queryByIndex } from '../../db/index.ts'
+import { usageError } from '../../base/errors/error.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { auditStatement } from '../../db/audit.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
 import {
   type AdminOperations,
   change,
   list,
-  listOverridesInForce,
-  listPausedTargets,
   onEachDatabase,
   type OperationCall,
   read,
-} from '../../host/index.ts'
-import {
-  jobOperation,
-  parseTiming,
-  scheduleJobName,
-  type Service,
-  slotsOf,
-} from '../../model/index.ts'
+} from '../../host/operation.ts'
+import { listOverridesInForce, listPausedTargets } from '../../host/overrides/operations.ts'
+import { jobOperation } from '../../model/jobs/job.ts'
+import { parseTiming, slotsOf } from '../../model/schedules/timing.ts'
+import { scheduleJobName } from '../../model/schedules/schedule-job.ts'
+import type { Service } from '../../model/service.ts'
 import { deriveKey } from './idempotency-key.ts'
 import { findSchedules, parsePosition, toSchedulePage } from './schedule-list.ts'
 import {

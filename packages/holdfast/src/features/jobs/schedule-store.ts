@@ -1,22 +1,16 @@
 /**
  * The statements that turn the slots of schedules into jobs. A run of a workflow is a job too.
  */
-import {
-  atMs,
-  CURRENT_BUCKET,
-  type Database,
-  epochMs,
-  isHeldSql,
-  isOwnedSql,
-  OPTIMIZATION_FENCE,
-  queryByIndex,
-  SERVICE_BUCKET,
-  sqlTag,
-  type Transaction,
-} from '../../db/index.ts'
-import type { DueWork } from '../../execution/background/index.ts'
-import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
+import { atMs, epochMs } from '../../db/sql-times.ts'
+import { CURRENT_BUCKET, SERVICE_BUCKET } from '../../db/tables/buckets.ts'
+import type { Database, Transaction } from '../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import type { DueWork } from '../../execution/background/stored-work.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/transitions.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import { IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
 import type { ReplacedTiming } from './replaced-timing.ts'
 

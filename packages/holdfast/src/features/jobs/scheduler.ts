@@ -10,16 +10,15 @@
  *       waits for at most one step of each other schedule.
  *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.
  */
-import { formatTimestamp } from '../../base/world/index.ts'
-import {
-  BackgroundLoop,
-  type BackgroundWorker,
-  describeError,
-} from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { type Job, jobOperation, parseTiming, slotsOf } from '../../model/index.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../execution/background/background-worker.ts'
+import { describeError } from '../../execution/background/stored-values.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { type Job, jobOperation } from '../../model/jobs/job.ts'
+import { parseTiming, slotsOf } from '../../model/schedules/timing.ts'
 import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
-import { sweepIntervalMs } from '../../execution/work/index.ts'
+import { sweepIntervalMs } from '../../execution/work/poll.ts'
 import { JoinedSlots } from './replaced-timing.ts'
 import type { JobRuntime } from './runtime.ts'
 import {

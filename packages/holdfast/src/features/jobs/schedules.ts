@@ -1,19 +1,22 @@
 /**
  * Creates and removes the schedules of a job or a workflow, in a transaction that the caller has opened.
  */
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
-import { atMs, CURRENT_BUCKET, epochMs, IN_CURRENT_BUCKET } from '../../db/index.ts'
-import type { StoredValues } from '../../execution/background/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { atMs, epochMs } from '../../db/sql-times.ts'
+import { CURRENT_BUCKET } from '../../db/tables/buckets.ts'
+import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
+import type { StoredValues } from '../../execution/background/stored-values.ts'
+import { assertKnownOptions } from '../../model/options.ts'
 import {
-  assertKnownOptions,
   formatTiming,
-  type Principal,
   resolveTiming,
   slotsOf,
   type Timing,
   TIMING_OPTIONS,
   type TimingOptions,
-} from '../../model/index.ts'
+} from '../../model/schedules/timing.ts'
+import type { Principal } from '../../model/principal.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'

@@ -1,16 +1,16 @@
 /**
  * Defines the two operator actions that list jobs or runs.
  */
-import type { Database } from '../../db/index.ts'
-import { BATCH_ROWS } from '../../execution/work/index.ts'
+import type { Database } from '../../db/database.ts'
+import { BATCH_ROWS } from '../../execution/work/poll.ts'
 import {
   type AdminOperation,
   list,
   onEachDatabase,
   type OperationCall,
   read,
-} from '../../host/index.ts'
-import type { WorkPage } from '../../model/index.ts'
+} from '../../host/operation.ts'
+import type { WorkPage } from '../../model/jobs/work-filter.ts'
 import { type Found, mergePages } from './search.ts'
 
 /** One page, newest first. `next` is the `after` of the following one. */

@@ -10,10 +10,15 @@
  *       changes its status during a search is therefore neither missed nor repeated.
  *   Q2. A search that has not examined every candidate returns the position at which it has stopped.
  */
-import { assert, InvalidTokenError } from '../../base/errors/index.ts'
-import { epochMs, type Executor, MAY_BE_STUCK_SQL, OPTIMIZATION_FENCE } from '../../db/index.ts'
-import { BATCH_ROWS } from '../../execution/work/index.ts'
-import { WORKFLOW_JOB_PREFIX, type WorkCount, type WorkPage } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { InvalidTokenError } from '../../base/errors/error.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { Executor } from '../../db/connection.ts'
+import { MAY_BE_STUCK_SQL } from '../../db/tables/work.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { BATCH_ROWS } from '../../execution/work/poll.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import type { WorkCount, WorkPage } from '../../model/jobs/work-filter.ts'
 import {
   type Bind,
   buildStatement,

@@ -3,7 +3,8 @@
  *
  * Code, the command line and the console all select work this way. Every parameter is text, which no driver converts.
  */
-import { atMs, type Statement } from '../../db/index.ts'
+import { atMs } from '../../db/sql-times.ts'
+import type { Statement } from '../../db/connection.ts'
 import { hasHashSql } from './unique-keys.ts'
 
 /** Adds a parameter to the statement that is being built, and returns the SQL for its text. */

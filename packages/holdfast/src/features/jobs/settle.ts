@@ -8,13 +8,16 @@
  * Invariant: the time limit does not cut short a new worker's wait for late leases (`work/worker.ts`). Otherwise
  * short-lived workers would never count a crash, and so would never claim anything again.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { Deadline, type Duration } from '../../base/time/index.ts'
-import { sleep } from '../../base/world/index.ts'
-import { findPendingEvents } from '../../events/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { findRemainingWork, RENEWAL_MS_MAX } from '../../execution/work/index.ts'
-import { assertKnownOptions, type Job, optionMs } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Duration } from '../../base/time/duration.ts'
+import { sleep } from '../../base/world/wait.ts'
+import { findPendingEvents } from '../../events/relay/pending.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { findRemainingWork } from '../../execution/work/measure.ts'
+import { RENEWAL_MS_MAX } from '../../execution/work/transitions.ts'
+import { assertKnownOptions, optionMs } from '../../model/options.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import { wakeWaitingSlots } from './schedule-store.ts'
 
 /** The options of `settle`. */

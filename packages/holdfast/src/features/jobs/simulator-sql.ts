@@ -1,18 +1,17 @@
 /**
  * The SQL with which the simulator waits for jobs, and cancels and retries them.
  */
-import { isHeldSql, isOwnedSql, SERVICE_BUCKET } from '../../db/index.ts'
-import type { DueWork } from '../../execution/background/index.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { SERVICE_BUCKET } from '../../db/tables/buckets.ts'
+import type { DueWork } from '../../execution/background/stored-work.ts'
 import {
   CANCEL_SQL,
-  CRASHES_PARKED,
   IS_OUTCOME_UNKNOWN_SQL,
-  type Limits,
-  limitsOf,
-  SCOPE_SQL,
   setStatusSql,
-} from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
+} from '../../execution/work/transitions.ts'
+import { CRASHES_PARKED } from '../../execution/work/crashes.ts'
+import { type Limits, limitsOf, SCOPE_SQL } from '../../execution/work/limits.ts'
+import type { Job } from '../../model/jobs/job.ts'
 
 /** For each table of work, the query that selects a row if an item is parked. */
 export const PARKED_WORK: readonly { readonly table: string; readonly query: string }[] = [

@@ -1,9 +1,12 @@
 /**
  * Finds what the slots of a schedule start: the schedule's handler, a job, or a run of a workflow (ADR 0125).
  */
-import { formatTimestamp, uuid, type World } from '../../base/world/index.ts'
-import { qualifyId } from '../../execution/auth/index.ts'
-import type { Job, Service } from '../../model/index.ts'
+import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
+import { qualifyId } from '../../execution/auth/tenant-id.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { Service } from '../../model/service.ts'
 import { deriveKey } from './idempotency-key.ts'
 import type { SlotJob, SlotTarget, StoredSchedule } from './schedule-store.ts'
 import { toTemplate } from './schedules.ts'

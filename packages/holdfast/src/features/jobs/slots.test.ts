@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { schedule, type ScheduleOptions, slotsOf } from '../../model/index.ts'
+import { schedule, type ScheduleOptions } from '../../model/schedules/schedule.ts'
+import { slotsOf } from '../../model/schedules/timing.ts'
 import { decideSlot } from './slots.ts'
 
 const MINUTE = 60_000

@@ -1,8 +1,8 @@
 /**
  * Decides what a due schedule does. It does no I/O, and all times are those of the database.
  */
-import type { Slots } from '../../base/time/index.ts'
-import type { Schedule } from '../../model/index.ts'
+import type { Slots } from '../../base/time/slots.ts'
+import type { Schedule } from '../../model/schedules/schedule.ts'
 import type { StoredSchedule } from './schedule-store.ts'
 
 type Policy = Pick<Schedule, 'missed' | 'maxCatchUp'>

@@ -1,11 +1,13 @@
 /**
  * Says what the statuses of a filter mean for jobs, and turns their rows into snapshots.
  */
-import { toDate } from '../../base/world/index.ts'
-import { epochMs } from '../../db/index.ts'
-import { isStuckSql } from '../../execution/work/index.ts'
-import { type Job, JOB_STATUSES, type JobSnapshot } from '../../model/index.ts'
-import { readStoredJson, toSchemaInput } from '../../model/serialization/index.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { isStuckSql } from '../../execution/work/measure.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { JOB_STATUSES, type JobSnapshot } from '../../model/jobs/job-client.ts'
+import { readStoredJson } from '../../model/serialization/stored-json.ts'
+import { toSchemaInput } from '../../model/serialization/validate.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
 import { ENDED_AT_SQL, STARTED_AT_SQL, STORED_STATUSES, type WorkKind } from './selection.ts'
 import { decodeValue, jobValues } from './values.ts'

@@ -1,8 +1,13 @@
 /**
  * The database on which the verbs of `jobs` and `workflows` run, as one caller reaches it.
  */
-import { type Database, type Executor, frameworkExecutor, queryByIndex } from '../../db/index.ts'
-import type { ChangeReport, Job, Rows } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { Executor } from '../../db/connection.ts'
+import { frameworkExecutor } from '../../db/framework-schema.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import type { ChangeReport } from '../../model/jobs/work-filter.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { Rows } from '../../model/executor.ts'
 
 /** A transaction of a `Store`. */
 export interface StoreTransaction {

@@ -1,10 +1,11 @@
 /**
  * The limits that a worker records with its heartbeat, for operators who have only the database. No claim reads them.
  */
-import type { Database } from '../../db/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { breakerThresholds, type Limits, limitsOf } from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { breakerThresholds } from '../../execution/work/measure.ts'
+import { type Limits, limitsOf } from '../../execution/work/limits.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import { toQueue } from './worker.ts'
 
 /** The limits of one name on one database. A missing one is unlimited. */

@@ -1,16 +1,13 @@
 /**
  * The tables in which jobs are stored.
  */
-import {
-  attemptColumnsSql,
-  BUCKET_COLUMN,
-  type Migration,
-  queueSql,
-  readSql,
-  WORK_COLUMNS,
-  workTablesSql,
-} from '../../db/index.ts'
-import { CRASHES_PARKED, NOT_HELD_SQLSTATE } from '../../execution/work/index.ts'
+import { attemptColumnsSql, WORK_COLUMNS, workTablesSql } from '../../db/tables/work.ts'
+import { BUCKET_COLUMN } from '../../db/tables/buckets.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
+import { queueSql } from '../../db/queue/migrations.ts'
+import { readSql } from '../../db/read-sql.ts'
+import { CRASHES_PARKED } from '../../execution/work/crashes.ts'
+import { NOT_HELD_SQLSTATE } from '../../execution/work/classify-error.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const

@@ -10,11 +10,20 @@
  *
  * Rejected: an index on the ID or on the input, because every change of a job's status would have to write it.
  */
-import { assert, InvalidTokenError, usageError } from '../../base/errors/index.ts'
-import { atMs, type Executor, isOwnedSql, OPTIMIZATION_FENCE } from '../../db/index.ts'
-import { selectStoredNames } from '../../execution/work/index.ts'
-import { type AdminOperation, onEachDatabase, type OperationCall, read } from '../../host/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { InvalidTokenError, usageError } from '../../base/errors/error.ts'
+import { atMs } from '../../db/sql-times.ts'
+import type { Executor } from '../../db/connection.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { selectStoredNames } from '../../execution/work/orphans.ts'
+import {
+  type AdminOperation,
+  onEachDatabase,
+  type OperationCall,
+  read,
+} from '../../host/operation.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { isJobId } from './filter.ts'
 import type { SearchResult } from './search-operations.ts'
 import { CURSOR_SQL, findPage, type Found, mergePages } from './search.ts'

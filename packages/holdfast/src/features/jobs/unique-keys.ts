@@ -3,8 +3,8 @@
  * unique key. It gives the key up by appending `!` and its ID. Filters still find it, and a retry takes the key back.
  * The SQL refers to a row of `hf.job`.
  */
-import { isHeldSql } from '../../db/index.ts'
-import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/index.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { IS_OUTCOME_UNKNOWN_SQL } from '../../execution/work/transitions.ts'
 
 /** The hash of the unique key of the row `job`, whether or not it holds that key. */
 export const UNIQUE_KEY_SQL: string = `split_part(job.unique_key, '!', 1)`

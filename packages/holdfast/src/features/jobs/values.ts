@@ -2,10 +2,13 @@
  * Checks the values that a job stores.
  */
 import { types } from 'node:util'
-import { serializeWork, toSchemaInput } from '../../model/serialization/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { toStorableLines, StoredValues } from '../../execution/background/index.ts'
-import { assertKnownOptions, type Job, type JobProgress } from '../../model/index.ts'
+import { serializeWork } from '../../model/serialization/serialize.ts'
+import { toSchemaInput } from '../../model/serialization/validate.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { StoredValues, toStorableLines } from '../../execution/background/stored-values.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { JobProgress } from '../../model/jobs/job-client.ts'
 
 /** The checks for the values of jobs, which throw HF_JOB_INVALID. */
 export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', 1024 * 1024)

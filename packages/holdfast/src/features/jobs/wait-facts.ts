@@ -1,16 +1,17 @@
 /**
  * Reads what `wait-reasons.ts` needs to say why a job or a run waits. It needs no declarations, and locks nothing.
  */
-import { CRASHES_SUSPECT, type Database, epochMs, RANK_SQL } from '../../db/index.ts'
-import {
-  ORPHAN_CUTOFF_SQL,
-  readScopeUsage,
-  SCOPE_SQL,
-  selectHeldAccounts,
-  selectLeased,
-} from '../../execution/work/index.ts'
-import { listOverridesInForce, type OperationCall } from '../../host/index.ts'
-import { scheduleJobName, scheduleOperation, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { CRASHES_SUSPECT, RANK_SQL } from '../../db/tables/work.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { ORPHAN_CUTOFF_SQL, selectLeased } from '../../execution/work/orphans.ts'
+import { readScopeUsage } from '../../execution/work/rates.ts'
+import { SCOPE_SQL } from '../../execution/work/limits.ts'
+import { selectHeldAccounts } from '../../execution/work/crashes.ts'
+import { listOverridesInForce } from '../../host/overrides/operations.ts'
+import type { OperationCall } from '../../host/operation.ts'
+import { scheduleJobName } from '../../model/schedules/schedule-job.ts'
+import { scheduleOperation, WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { explainWait, type WaitFacts, type WaitReason, type WorkerFacts } from './wait-reasons.ts'
 
 /** No limit can be higher than `running`. */

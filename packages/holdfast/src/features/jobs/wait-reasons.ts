@@ -8,9 +8,11 @@
  *   Y3. What only a worker's memory holds, such as its rate under an override, is never stated as the cause.
  *   Y4. No text contains a key, an error message or any other payload.
  */
-import { ABANDONED_MS, hasAccountRoom, type ScopeUsage } from '../../execution/work/index.ts'
-import { NO_EXPIRY_MS } from '../../host/index.ts'
-import { describeLimits, type OperatorOverride } from '../../policy/index.ts'
+import { ABANDONED_MS } from '../../execution/work/orphans.ts'
+import { hasAccountRoom } from '../../execution/work/limits.ts'
+import type { ScopeUsage } from '../../execution/work/rates.ts'
+import { NO_EXPIRY_MS } from '../../host/overrides/store.ts'
+import { describeLimits, type OperatorOverride } from '../../policy/overrides.ts'
 import type { StoredLimits } from './stored-limits.ts'
 
 /** One thing that a job or a run waits for. */

@@ -3,11 +3,14 @@
  *
  * The end of work sends no notification, because that would make the commits of all workers wait for each other.
  */
-import { exponentialBackoffMs, Wakeup } from '../../base/async/index.ts'
-import { Deadline, type Duration, durationMs } from '../../base/time/index.ts'
-import type { World } from '../../base/world/index.ts'
-import { type Executor, OPTIMIZATION_FENCE } from '../../db/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
+import type { World } from '../../base/world/world.ts'
+import type { Executor } from '../../db/connection.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { currentContext } from '../../telemetry/context.ts'
 
 /** The primary key of a row of `hf.job`. */
 export type RowKey = readonly [name: string, tenant: string, id: string]

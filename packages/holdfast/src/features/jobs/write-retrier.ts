@@ -1,11 +1,12 @@
 /**
  * Repeats the fenced writes of one attempt while the database is unavailable, so that its function need not run again.
  */
-import { exponentialBackoffMs } from '../../base/async/index.ts'
-import { describeError } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { classifyError, errorCodeOf, HANDOVER_MS } from '../../execution/work/index.ts'
-import { createLogger } from '../../telemetry/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { describeError } from '../../execution/background/stored-values.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { classifyError, errorCodeOf } from '../../execution/work/classify-error.ts'
+import { HANDOVER_MS } from '../../execution/work/function-runner.ts'
+import { createLogger } from '../../telemetry/logger.ts'
 
 const RETRIES = { firstMs: 100, delayMsMax: 5_000, totalMsMax: 3_600_000 }
 

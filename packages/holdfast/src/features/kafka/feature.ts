@@ -1,12 +1,13 @@
 /**
  * Attaches the Kafka tables to the core, with their measurement and their operator actions.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { auditStatement } from '../../db/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { type AdminOperations, change, type Feature, list } from '../../host/index.ts'
-import type { TopicSnapshot } from '../../host/metrics/index.ts'
-import { listSharedTopics } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { auditStatement } from '../../db/audit.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { type AdminOperations, change, list } from '../../host/operation.ts'
+import type { Feature } from '../../host/feature.ts'
+import type { TopicSnapshot } from '../../host/metrics/snapshot.ts'
+import { listSharedTopics } from '../../model/topic.ts'
 import { IS_USED } from '../usage/usage.ts'
 import { KAFKA_MIGRATIONS } from './tables.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The tables that hold a service's progress in its Kafka topics.
  */
-import type { Migration } from '../../db/index.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.kafka_topic (

@@ -1,7 +1,7 @@
 /**
  * The operator action that lists leaders.
  */
-import { type AdminOperations, list } from '../../host/index.ts'
+import { type AdminOperations, list } from '../../host/operation.ts'
 
 /** The lease and progress of a leader that has been elected at least once. */
 interface LeaderRow {

@@ -11,11 +11,14 @@
  *       lease is left to expire.
  *   C3. A process whose term has ended competes again, after the others have had a turn.
  */
-import { pause } from '../../base/async/index.ts'
-import { HoldfastError, isError } from '../../base/errors/index.ts'
-import type { LeaderLease } from '../../model/index.ts'
-import { uuid, type World } from '../../base/world/index.ts'
-import { HeldLeases, type LeaseChange, leaseNameOf } from '../../db/leases/index.ts'
+import { pause } from '../../base/async/pause.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { LeaderLease } from '../../model/leaders/leader.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
+import { HeldLeases, type LeaseChange } from '../../db/leases/held-leases.ts'
+import { leaseNameOf } from '../../db/leases/fence.ts'
 import { type LeaderStore, leaderStores, type LeaderStoreOptions } from './leader-store.ts'
 
 /** One period of leadership. */

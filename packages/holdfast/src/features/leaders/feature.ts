@@ -1,7 +1,7 @@
 /**
  * Attaches leaders to the core.
  */
-import type { Feature } from '../../host/index.ts'
+import type { Feature } from '../../host/feature.ts'
 import { IS_USED } from '../usage/usage.ts'
 import { LEADER_OPERATIONS } from './admin-operations.ts'
 import { createLeaderWorker } from './leader-worker.ts'

@@ -9,15 +9,15 @@
  *   E2. While instances with different stores run side by side, neither kind takes over an
  *       unexpired lease of the other.
  */
-import type { Database } from '../../db/index.ts'
-import type { World } from '../../base/world/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { World } from '../../base/world/world.ts'
 import {
   createLeaseStore,
   type ExternalLeases,
   type Lease,
   type LeaseStore,
-  RENEWALS_PER_TTL,
-} from '../../db/leases/index.ts'
+} from '../../db/leases/lease.ts'
+import { RENEWALS_PER_TTL } from '../../db/leases/held-leases.ts'
 import { TokenEpoch } from './token-epoch.ts'
 
 /** Configures the lease stores of one leader. */

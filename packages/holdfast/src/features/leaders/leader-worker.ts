@@ -1,13 +1,17 @@
 /**
  * Runs an election for each leader of a service, and the leader's rounds during each term.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { type BackgroundWorker, combineWorkers } from '../../execution/background/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import {
+  type BackgroundWorker,
+  combineWorkers,
+} from '../../execution/background/background-worker.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { Election, type Term } from './election.ts'
-import { exponentialBackoffMs, pause } from '../../base/async/index.ts'
-import type { Leader } from '../../model/index.ts'
-import type { CallFactory } from '../../rpc/index.ts'
+import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
+import { pause } from '../../base/async/pause.ts'
+import type { Leader } from '../../model/leaders/leader.ts'
+import type { CallFactory } from '../../rpc/client/client.ts'
 import { type RoundDependencies, runRound } from './round.ts'
 
 /** After this many failed rounds in a row, the term ends: the problem may be this instance's. */

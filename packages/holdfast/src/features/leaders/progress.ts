@@ -2,10 +2,13 @@
  * A leader's row in `hf.leader`: the number of committed rounds, and the cursor.
  */
 import { Buffer } from 'node:buffer'
-import type { Database, Statement } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { describeIssues, type Leader, type LeaderLease } from '../../model/index.ts'
-import { serialize, validate } from '../../model/serialization/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { Statement } from '../../db/connection.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { describeIssues } from '../../model/schema.ts'
+import type { Leader, LeaderLease } from '../../model/leaders/leader.ts'
+import { serialize } from '../../model/serialization/serialize.ts'
+import { validate } from '../../model/serialization/validate.ts'
 
 /** The committed progress of a leader. */
 export interface Progress {

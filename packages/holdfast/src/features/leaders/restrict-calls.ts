@@ -2,8 +2,10 @@
  * Holds a leader's calls to its declaration, so that its list of effects is complete and true.
  */
 import { leaseLostError, type Term } from './election.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Call, EdgeOperation, Leader } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Call } from '../../model/handler.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import type { Leader } from '../../model/leaders/leader.ts'
 
 /**
  * Returns a `call` that sends only the operations that the leader lists, only with the token if the

@@ -1,7 +1,8 @@
 /**
  * The tables of leader election (ADR 0040). Leases and their fence belong to the core.
  */
-import { IS_ADDED_LATER_SQL, type Migration } from '../../db/index.ts'
+import { IS_ADDED_LATER_SQL } from '../../db/migrations/framework-migrations.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.leader (

@@ -17,8 +17,8 @@
  *       earlier epoch, even one that the backup does not know, if the database's clock is right.
  *   R3. A restart or a failover raises the base in the same way, but revokes no lease.
  */
-import type { Database } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
+import type { Database } from '../../db/database.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** What the database knows about one leader's lease. */
 export interface LeaseState {

@@ -3,26 +3,26 @@
  *
  * Jobs and workflows are always loaded, because `holdfast/node` exports their clients.
  */
-import type { Feature, FeatureUsage } from '../../host/index.ts'
-import { jobsFeature } from '../jobs/index.ts'
+import type { Feature, FeatureUsage } from '../../host/feature.ts'
+import { jobsFeature } from '../jobs/feature.ts'
 import { noStreamHooks } from '../usage/no-streams.ts'
 import { IS_USED, type OnDemandFeature } from '../usage/usage.ts'
-import { workflowsFeature } from '../workflows/index.ts'
+import { workflowsFeature } from '../workflows/feature.ts'
 
 /** In the order of `FEATURES`. */
 const IMPORTS: readonly (readonly [OnDemandFeature, () => Promise<Feature>])[] = [
-  ['streams', async () => (await import('../event-sourcing/index.ts')).streamsFeature],
-  ['projections', async () => (await import('../event-sourcing/index.ts')).projectionsFeature],
-  ['leaders', async () => (await import('../leaders/index.ts')).leadersFeature],
+  ['streams', async () => (await import('../event-sourcing/features.ts')).streamsFeature],
+  ['projections', async () => (await import('../event-sourcing/features.ts')).projectionsFeature],
+  ['leaders', async () => (await import('../leaders/feature.ts')).leadersFeature],
   [
     'reconciliation',
-    async () => (await import('../reconciliation/index.ts')).reconciliationFeature,
+    async () => (await import('../reconciliation/feature.ts')).reconciliationFeature,
   ],
-  ['followers', async () => (await import('../event-sourcing/index.ts')).followersFeature],
-  ['push', async () => (await import('../server-sent-events/index.ts')).serverSentEventsFeature],
-  ['replicas', async () => (await import('../replicas/index.ts')).replicasFeature],
-  ['kafka', async () => (await import('../kafka/index.ts')).kafkaFeature],
-  ['sharding', async () => (await import('../sharding/index.ts')).shardingFeature],
+  ['followers', async () => (await import('../event-sourcing/features.ts')).followersFeature],
+  ['push', async () => (await import('../server-sent-events/feature.ts')).serverSentEventsFeature],
+  ['replicas', async () => (await import('../replicas/feature.ts')).replicasFeature],
+  ['kafka', async () => (await import('../kafka/feature.ts')).kafkaFeature],
+  ['sharding', async () => (await import('../sharding/feature.ts')).shardingFeature],
 ]
 
 /** Takes the place of `streamsFeature`, because every handler's context has `streams`. */

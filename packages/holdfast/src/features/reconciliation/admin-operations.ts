@@ -1,10 +1,11 @@
 /**
  * The operator actions on reconciliations. A read-only token receives no keys or values.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { auditStatement } from '../../db/index.ts'
-import { type AdminOperations, change, list, type OperationCall } from '../../host/index.ts'
-import { DIFFERENCES_MAX, type ReconciliationStatus } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { auditStatement } from '../../db/audit.ts'
+import { type AdminOperations, change, list, type OperationCall } from '../../host/operation.ts'
+import { DIFFERENCES_MAX } from '../../model/reconciliation/reconciliation.ts'
+import type { ReconciliationStatus } from '../../model/reconciliation/reconciliation-status.ts'
 import { readReconciliations, requestComparison } from './status.ts'
 import { type ComparisonRequest, readDifferences, type StoredDifference } from './store.ts'
 

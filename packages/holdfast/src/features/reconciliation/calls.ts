@@ -7,10 +7,14 @@
  *   K2. A degraded response is a failure. The records of a fallback are not the owner's, and would be
  *       taken for drift.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { type Call, type EdgeOperation, type Reconciliation, Refused } from '../../model/index.ts'
-import { durationMs } from '../../base/time/index.ts'
-import { type Timers, withDeadline } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Call } from '../../model/handler.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import type { Reconciliation } from '../../model/reconciliation/reconciliation.ts'
+import { Refused } from '../../model/outcome.ts'
+import { durationMs } from '../../base/time/duration.ts'
+import type { Timers } from '../../base/world/world.ts'
+import { withDeadline } from '../../base/world/wait.ts'
 
 /** The part of the timeout that is kept for storing the result. */
 const RESERVE = { ratio: 0.2, maxMs: 30_000 }

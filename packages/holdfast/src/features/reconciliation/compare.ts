@@ -8,8 +8,8 @@
  *   C1. A difference that exists for the whole comparison is found, unless 64-bit sums collide.
  *   C2. Memory is bounded by `HELD_RECORDS` per side and `DIFFERENCES_MAX`.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { DIFFERENCES_MAX } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { DIFFERENCES_MAX } from '../../model/reconciliation/reconciliation.ts'
 import { type Digests, EMPTY } from './digest.ts'
 import { HELD_RECORDS, type Side } from './sides.ts'
 

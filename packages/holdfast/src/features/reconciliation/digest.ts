@@ -9,7 +9,7 @@
  * Invariant D1: both forms hash the same UTF-8 bytes, whatever the database's encoding.
  */
 import { hash } from 'node:crypto'
-import type { ComparedRecord } from '../../model/index.ts'
+import type { ComparedRecord } from '../../model/reconciliation/record-queries.ts'
 
 /** The digest of one partition. */
 export interface Digest {

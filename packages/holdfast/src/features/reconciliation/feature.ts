@@ -1,8 +1,9 @@
 /**
  * Attaches reconciliations to the core.
  */
-import type { Feature } from '../../host/index.ts'
-import { createLeaderWorker, leadersFeature } from '../leaders/index.ts'
+import type { Feature } from '../../host/feature.ts'
+import { createLeaderWorker } from '../leaders/leader-worker.ts'
+import { leadersFeature } from '../leaders/feature.ts'
 import { IS_USED } from '../usage/usage.ts'
 import { RECONCILIATION_OPERATIONS } from './admin-operations.ts'
 import { withReconciliationHandler } from './run.ts'

@@ -6,8 +6,8 @@
  * time, and a record that keeps changing has other values. No clock of either owner is involved.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Difference, Reconciliation } from '../../model/index.ts'
-import { parseDateMs } from '../../base/world/index.ts'
+import type { Difference, Reconciliation } from '../../model/reconciliation/reconciliation.ts'
+import { parseDateMs } from '../../base/world/timestamp.ts'
 import type { Mismatch } from './compare.ts'
 import type { ComparisonRequest, Progress, StoredDifference } from './store.ts'
 

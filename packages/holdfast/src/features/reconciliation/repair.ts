@@ -8,8 +8,9 @@
  *       key of the original call, and from that of an earlier repair of the same record.
  */
 import { hash } from 'node:crypto'
-import { isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Reconciliation } from '../../model/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Reconciliation } from '../../model/reconciliation/reconciliation.ts'
 import type { ComparisonCalls } from './calls.ts'
 import { toDifference } from './judge.ts'
 import type { ComparisonRequest, StoredDifference } from './store.ts'

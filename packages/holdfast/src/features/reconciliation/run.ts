@@ -6,15 +6,15 @@
  *
  * Invariant N1: a run that finds more drift than the limit calls no repair.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { DIFFERENCES_MAX, type Reconciliation } from '../../model/reconciliation/reconciliation.ts'
 import {
-  DIFFERENCES_MAX,
   type Leader,
   leaderOperation,
   type LeaderPrepareContext,
-  type Reconciliation,
-} from '../../model/index.ts'
-import { currentContext, reportError } from '../../telemetry/index.ts'
+} from '../../model/leaders/leader.ts'
+import { currentContext } from '../../telemetry/context.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { ComparisonCalls } from './calls.ts'
 import { compare, type Mismatch } from './compare.ts'
 import { defaultDriftLimit, isDue, judge, planFollowUp, toDifference } from './judge.ts'

@@ -7,16 +7,16 @@
  *       two rows with the same key.
  *   S3. A row that cannot be compared fails the query. It is never left out.
  */
-import { HoldfastError, InvalidTokenError } from '../../base/errors/index.ts'
-import { isConversionError } from '../../db/index.ts'
+import { HoldfastError, InvalidTokenError } from '../../base/errors/error.ts'
+import { isConversionError } from '../../db/sqlstate.ts'
+import { invalidDeclaration } from '../../model/options.ts'
+import type { ProjectionReader } from '../../model/event-sourcing/projection.ts'
 import {
-  invalidDeclaration,
-  type ProjectionReader,
   RECORD_LENGTH_MAX,
   type RecordsPage,
   type RecordsRequest,
-  type SqlExecutor,
-} from '../../model/index.ts'
+} from '../../model/reconciliation/record-queries.ts'
+import type { SqlExecutor } from '../../model/executor.ts'
 import { HASH_SQL, PARTITION_SQL } from './digest.ts'
 
 /** The rows that one request reads. */

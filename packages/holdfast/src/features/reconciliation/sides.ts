@@ -2,17 +2,17 @@
  * Reads one side of a comparison, from a records query or from a listing.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import {
   type ComparedRecord,
-  type EdgeOperation,
   type PagedRecords,
   RECORD_LENGTH_MAX,
-  type RecordSource,
   type RecordsPage,
   type RecordsQuery,
-} from '../../model/index.ts'
-import { parseDateMs, toDate } from '../../base/world/index.ts'
+} from '../../model/reconciliation/record-queries.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import type { RecordSource } from '../../model/reconciliation/reconciliation.ts'
+import { parseDateMs, toDate } from '../../base/world/timestamp.ts'
 import type { ComparisonCalls } from './calls.ts'
 import { addDigest, type Digests, hashOf, partitionOf } from './digest.ts'
 

@@ -1,9 +1,10 @@
 /**
  * What operators see of reconciliations, and how they request a comparison.
  */
-import type { Database, Executor } from '../../db/index.ts'
-import type { Service } from '../../model/index.ts'
-import type { ReconciliationStatus } from '../../model/index.ts'
+import type { Database } from '../../db/database.ts'
+import type { Executor } from '../../db/connection.ts'
+import type { Service } from '../../model/service.ts'
+import type { ReconciliationStatus } from '../../model/reconciliation/reconciliation-status.ts'
 import { type ComparisonRequest, isoSql } from './store.ts'
 
 const STATUS = `

@@ -1,9 +1,9 @@
 /**
  * Reads and writes the state of a reconciliation. All times come from the database's clock.
  */
-import { fenceStatement } from '../../db/leases/index.ts'
-import type { Database } from '../../db/index.ts'
-import type { LeaderLease } from '../../model/index.ts'
+import { fenceStatement } from '../../db/leases/fence.ts'
+import type { Database } from '../../db/database.ts'
+import type { LeaderLease } from '../../model/leaders/leader.ts'
 import type { Mismatch } from './compare.ts'
 
 /**

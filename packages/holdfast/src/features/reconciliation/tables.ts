@@ -1,7 +1,7 @@
 /**
  * The tables that hold the results of reconciliations.
  */
-import type { Migration } from '../../db/index.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.reconciliation (

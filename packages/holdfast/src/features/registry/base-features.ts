@@ -1,15 +1,15 @@
 /**
  * Lists every feature except sharding, which reads their tables from this list.
  */
-import type { Feature } from '../../host/index.ts'
-import { followersFeature, projectionsFeature, streamsFeature } from '../event-sourcing/index.ts'
-import { jobsFeature } from '../jobs/index.ts'
-import { kafkaFeature } from '../kafka/index.ts'
-import { leadersFeature } from '../leaders/index.ts'
-import { reconciliationFeature } from '../reconciliation/index.ts'
-import { replicasFeature } from '../replicas/index.ts'
-import { workflowsFeature } from '../workflows/index.ts'
-import { serverSentEventsFeature } from '../server-sent-events/index.ts'
+import type { Feature } from '../../host/feature.ts'
+import { followersFeature, projectionsFeature, streamsFeature } from '../event-sourcing/features.ts'
+import { jobsFeature } from '../jobs/feature.ts'
+import { kafkaFeature } from '../kafka/feature.ts'
+import { leadersFeature } from '../leaders/feature.ts'
+import { reconciliationFeature } from '../reconciliation/feature.ts'
+import { replicasFeature } from '../replicas/feature.ts'
+import { workflowsFeature } from '../workflows/feature.ts'
+import { serverSentEventsFeature } from '../server-sent-events/feature.ts'
 
 /** A feature follows those that it uses. */
 export const BASE_FEATURES: readonly Feature[] = [

@@ -1,7 +1,7 @@
 /**
  * Chooses the replica for a query, and waits briefly for one that is about to qualify.
  */
-import { randomInteger } from '../../base/world/index.ts'
+import { randomInteger } from '../../base/world/random.ts'
 import type { Replica } from './replica.ts'
 import type { ReplicaWorld } from './server-probe.ts'
 import type { ServerState } from './server-state.ts'

@@ -9,14 +9,10 @@
  *   C3. It is a round trip of its own, so that its failure is not taken for a failed commit.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import {
-  type Connection,
-  type ConnectionPool,
-  runTogether,
-  type Statement,
-  type WalState,
-} from '../../db/index.ts'
-import type { Rows } from '../../model/index.ts'
+import type { Connection, ConnectionPool, Statement } from '../../db/connection.ts'
+import { runTogether } from '../../db/pooled-connection.ts'
+import type { WalState } from '../../db/wal-state.ts'
+import type { Rows } from '../../model/executor.ts'
 import { readStateBetween } from './server-state.ts'
 
 /** What the commits of one request have reported. */

@@ -8,8 +8,8 @@
  *   L1. Such queries hold at most half of the primary's connections, or one of a single one.
  *   L2. At most `WAITERS_MAX` wait, in order of arrival, and each for a bounded time.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Timers } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Timers } from '../../base/world/world.ts'
 
 /** A quarter of the requests that a process can have in flight. */
 const WAITERS_MAX = 64

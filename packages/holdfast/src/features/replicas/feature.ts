@@ -1,7 +1,7 @@
 /**
  * Attaches read replicas to the core.
  */
-import type { Feature } from '../../host/index.ts'
+import type { Feature } from '../../host/feature.ts'
 import { IS_USED } from '../usage/usage.ts'
 import { withCommitPositions } from './commit-positions.ts'
 import { ReplicaSet } from './router.ts'

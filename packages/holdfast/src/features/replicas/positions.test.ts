@@ -5,10 +5,10 @@ import {
   formatToken,
   includes,
   parseToken,
-  PositionSession,
   type PositionToken,
   type WalPosition,
-} from '../../db/positions/index.ts'
+} from '../../db/positions/token.ts'
+import { PositionSession } from '../../db/positions/session.ts'
 import { judgePosition } from './timelines.ts'
 
 const token = (text: string): PositionToken => parseToken(text) ?? assert.fail(text)

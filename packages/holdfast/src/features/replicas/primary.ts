@@ -7,21 +7,19 @@
  *   P3. Beats from before a restart of the primary prove nothing after it. It may have been restored
  *       from a snapshot, and then reuses the timeline, LSNs and beats that a replica already has.
  */
-import {
-  type Connection,
-  type ConnectionPool,
-  qualify,
-  runTogether,
-  type WalState,
-} from '../../db/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { hash32 } from '../../policy/index.ts'
+import type { Connection, ConnectionPool } from '../../db/connection.ts'
+import { qualify } from '../../db/framework-schema.ts'
+import { runTogether } from '../../db/pooled-connection.ts'
+import type { WalState } from '../../db/wal-state.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { hash32 } from '../../policy/hash.ts'
 import { BeatHistory } from './beat-history.ts'
 import { identifyServer, type ReplicaWorld, withConnection } from './server-probe.ts'
 import { readStateBetween, type ServerState } from './server-state.ts'
 import { coalesce } from './coalesce.ts'
 import { judgePosition, type Rejection, type Timeline } from './timelines.ts'
-import { isSameTimeline, type WalPosition } from '../../db/positions/index.ts'
+import { isSameTimeline, type WalPosition } from '../../db/positions/token.ts'
 
 const BEGIN = 'begin isolation level read committed; set local synchronous_commit = local'
 

@@ -9,19 +9,13 @@
  *   R3. The last reading follows them, so it includes everything that the handler saw.
  *   R4. A failure that the primary would not have had ends the read, even if the handler catches it.
  */
-import {
-  type Connection,
-  type ConnectionPool,
-  databaseError,
-  isStalePreparedStatement,
-  openDatabase,
-  runTogether,
-  type Statement,
-  type Transaction,
-  type TransactionOptions,
-} from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Rows } from '../../model/index.ts'
+import type { Connection, ConnectionPool, Statement } from '../../db/connection.ts'
+import { databaseError, isStalePreparedStatement } from '../../db/sqlstate.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import { runTogether } from '../../db/pooled-connection.ts'
+import type { Transaction, TransactionOptions } from '../../db/database.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Rows } from '../../model/executor.ts'
 import type { ReplicaWorld } from './server-probe.ts'
 import { readStateBetween, type ServerState, type StateParts } from './server-state.ts'
 

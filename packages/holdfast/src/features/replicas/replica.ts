@@ -1,9 +1,10 @@
 /**
  * One process's view of one replica: whether it can be used, and how far it is.
  */
-import { type ConnectionPool, databaseError } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { ReplicaSnapshot } from '../../model/index.ts'
+import type { ConnectionPool } from '../../db/connection.ts'
+import { databaseError } from '../../db/sqlstate.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { ReplicaSnapshot } from '../../model/replicas/replica-snapshot.ts'
 import type { Primary } from './primary.ts'
 import type { ReplicaResult } from './replica-read.ts'
 import {
@@ -15,7 +16,7 @@ import {
 } from './server-probe.ts'
 import { readStateBetween, type ServerState, type StateParts } from './server-state.ts'
 import { coalesce } from './coalesce.ts'
-import type { WalPosition } from '../../db/positions/index.ts'
+import type { WalPosition } from '../../db/positions/token.ts'
 
 /** A replica that lags by more serves only queries that declare a bound, or whose token it has. */
 export const LAG_MS_MAX = 60_000

@@ -14,18 +14,15 @@
  * Based on Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994). The
  * rejected alternatives are in ADR 0055.
  */
-import type { ConnectionPool, WalState } from '../../db/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  type Freshness,
-  freshnessesOf,
-  levelOf,
-  type ReplicaSnapshot,
-  type Service,
-  stalenessBoundMs,
-} from '../../model/index.ts'
-import { type ReadReason, reportError, type TelemetryListener } from '../../telemetry/index.ts'
-import type { ReadRequest, ReplicaRouter } from '../../execution/context/index.ts'
+import type { ConnectionPool } from '../../db/connection.ts'
+import type { WalState } from '../../db/wal-state.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type Freshness, freshnessesOf, levelOf, stalenessBoundMs } from '../../model/freshness.ts'
+import type { ReplicaSnapshot } from '../../model/replicas/replica-snapshot.ts'
+import type { Service } from '../../model/service.ts'
+import type { ReadReason, TelemetryListener } from '../../telemetry/events.ts'
+import { reportError } from '../../telemetry/report-error.ts'
+import type { ReadRequest, ReplicaRouter } from '../../execution/context/replicas.ts'
 import { type Choice, chooseReplica, type Requirement } from './choose-replica.ts'
 import { type Commits, recordCommits } from './commit-positions.ts'
 import { FallbackLimiter } from './fallback-limiter.ts'
@@ -39,9 +36,9 @@ import {
   includes,
   isSameTimeline,
   type Position,
-  type PositionSession,
   type WalPosition,
-} from '../../db/positions/index.ts'
+} from '../../db/positions/token.ts'
+import type { PositionSession } from '../../db/positions/session.ts'
 
 /** The servers of one service. The router closes the replicas' pools. */
 export interface RouterOptions {

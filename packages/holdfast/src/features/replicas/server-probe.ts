@@ -2,15 +2,11 @@
  * Asks one server for its state, and finds out whether it offers the WAL functions. Some managed
  * services do not, and an administrator can revoke them.
  */
-import {
-  type Connection,
-  type ConnectionPool,
-  databaseError,
-  isServerError,
-  PooledConnection,
-} from '../../db/index.ts'
-import { Deadline } from '../../base/time/index.ts'
-import type { World } from '../../base/world/index.ts'
+import type { Connection, ConnectionPool } from '../../db/connection.ts'
+import { databaseError, isServerError } from '../../db/sqlstate.ts'
+import { PooledConnection } from '../../db/pooled-connection.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { World } from '../../base/world/world.ts'
 import { readStateBetween, type ServerState } from './server-state.ts'
 
 /** The parts of a `World` that replica routing uses. */

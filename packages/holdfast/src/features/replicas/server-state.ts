@@ -2,16 +2,13 @@
  * The statements that ask a server what it is and how far it is. They need no privileges and no
  * session state.
  */
-import {
-  type Connection,
-  OPTIMIZATION_FENCE,
-  qualify,
-  runTogether,
-  type Statement,
-  type WalState,
-} from '../../db/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import type { Rows } from '../../model/index.ts'
+import type { Connection, Statement } from '../../db/connection.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { qualify } from '../../db/framework-schema.ts'
+import { runTogether } from '../../db/pooled-connection.ts'
+import type { WalState } from '../../db/wal-state.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Rows } from '../../model/executor.ts'
 
 /** The latest row of `hf.heartbeat` that a server has. */
 export interface Beat {

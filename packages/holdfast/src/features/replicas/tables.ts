@@ -1,7 +1,7 @@
 /**
  * The table through which a service measures its replicas and remembers failovers (ADR 0055).
  */
-import type { Migration } from '../../db/index.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.heartbeat (

@@ -5,9 +5,8 @@
  * on an earlier timeline has survived only if it precedes the promotion. PostgreSQL's history file
  * needs a superuser, so the heartbeat table records the same.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { WalPosition } from '../../db/positions/index.ts'
-import { invalidTokenError } from '../../db/positions/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { invalidTokenError, type WalPosition } from '../../db/positions/token.ts'
 
 /** A timeline in the primary's history. */
 export interface Timeline {

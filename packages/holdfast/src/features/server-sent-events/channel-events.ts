@@ -4,8 +4,9 @@
  * Invariant: each event directly follows the last one that the client received. If that cannot be
  * proved, the client gets a `reload` event and continues after the channel's newest event.
  */
-import { OPTIMIZATION_FENCE } from '../../db/index.ts'
-import type { EventStreamRequest, ServiceContext } from '../../execution/context/index.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import type { EventStreamRequest } from '../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { RETENTION_MS } from './tables.ts'
 import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'

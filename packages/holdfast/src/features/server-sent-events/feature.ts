@@ -1,16 +1,15 @@
 /**
  * Attaches server-sent events to the core.
  */
-import { BackgroundLoop, combineWorkers } from '../../execution/background/index.ts'
-import {
-  type EventRoute,
-  runsBackground,
-  type ServiceContext,
-} from '../../execution/context/index.ts'
-import type { Feature } from '../../host/index.ts'
-import type { Service } from '../../model/index.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import { combineWorkers } from '../../execution/background/background-worker.ts'
+import type { EventRoute } from '../../execution/context/handler-hooks.ts'
+import { runsBackground } from '../../execution/context/role.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Feature } from '../../host/feature.ts'
+import type { Service } from '../../model/service.ts'
 import { IS_USED } from '../usage/usage.ts'
-import { workflowRuntimeOf } from '../workflows/index.ts'
+import { workflowRuntimeOf } from '../workflows/runtime.ts'
 import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
 import { JOB_LOOKUP, jobEvents, type JobState } from './job-events.ts'
 import { openPushScope } from './push.ts'

@@ -2,14 +2,12 @@
  * Sends the states of a job to one client. Each connection starts with the current state, so it
  * needs no position.
  */
-import {
-  type EventStreamRequest,
-  FINAL_EVENT_ID,
-  type ServiceContext,
-} from '../../execution/context/index.ts'
-import type { JobWatch } from '../../model/index.ts'
-import { currentPrincipal } from '../../telemetry/index.ts'
-import { isJobId, SNAPSHOT_COLUMNS, type SnapshotRow, toSnapshot } from '../jobs/index.ts'
+import { type EventStreamRequest, FINAL_EVENT_ID } from '../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { JobWatch } from '../../model/streaming/streamed-output.ts'
+import { currentPrincipal } from '../../telemetry/context.ts'
+import { isJobId } from '../jobs/filter.ts'
+import { SNAPSHOT_COLUMNS, type SnapshotRow, toSnapshot } from '../jobs/snapshots.ts'
 import { encodeEvent, formatReceipts, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
 

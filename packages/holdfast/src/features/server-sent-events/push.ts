@@ -2,10 +2,12 @@
  * Implements `push`. The events of a transaction are written by one statement that is sent with
  * COMMIT, so the writers of a channel wait for each other only while they commit.
  */
-import { sqlTag, type Transaction } from '../../db/index.ts'
-import type { EventRoute, ServiceContext, WriteScopePart } from '../../execution/context/index.ts'
-import type { Channel } from '../../model/index.ts'
-import { captureContext } from '../../telemetry/index.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import type { Transaction } from '../../db/database.ts'
+import type { EventRoute, WriteScopePart } from '../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Channel } from '../../model/streaming/streamed-output.ts'
+import { captureContext } from '../../telemetry/context.ts'
 import { channelId, encodeEvent, invalidUse } from './values.ts'
 
 const EVENTS_MAX = 10_000

@@ -8,16 +8,12 @@
  *   S3. A number is reused only after its event has expired or was lost in a failover or a restore.
  *       The number and the time together identify an event.
  */
-import {
-  atMs,
-  BUCKET_COLUMN,
-  type Database,
-  epochMs,
-  isHeldSql,
-  isOwnedSql,
-  type Migration,
-  queryByIndex,
-} from '../../db/index.ts'
+import { atMs, epochMs } from '../../db/sql-times.ts'
+import { BUCKET_COLUMN } from '../../db/tables/buckets.ts'
+import type { Database } from '../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
 
 /** How long an event is kept. */
 export const RETENTION_MS = 86_400_000

@@ -2,12 +2,14 @@
  * Checks and encodes channels and events.
  */
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { randomInteger } from '../../base/world/index.ts'
-import type { EventRoute, ServiceContext } from '../../execution/context/index.ts'
-import { type Channel, describeIssues } from '../../model/index.ts'
-import { parsedAsData, serialize } from '../../model/serialization/index.ts'
-import { currentPrincipal } from '../../telemetry/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { EventRoute } from '../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Channel } from '../../model/streaming/streamed-output.ts'
+import { describeIssues } from '../../model/schema.ts'
+import { parsedAsData, serialize } from '../../model/serialization/serialize.ts'
+import { currentPrincipal } from '../../telemetry/context.ts'
 
 /** The largest event, as JSON. */
 export const EVENT_BYTES_MAX = 16_384

@@ -11,18 +11,16 @@
  *   W4. Only the shard that owns a bucket responds for it.
  *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
  */
-import type { Abort } from '../../base/world/index.ts'
-import {
-  isOwnedSql,
-  OPTIMIZATION_FENCE,
-  queryByIndex,
-  sqlTag,
-  UNASSIGNED_BUCKET,
-  whenVisible,
-} from '../../db/index.ts'
-import { BackgroundLoop } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { accountNameOf, currentPrincipal } from '../../telemetry/index.ts'
+import type { Abort } from '../../base/world/network.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import { UNASSIGNED_BUCKET } from '../../db/tables/buckets.ts'
+import { whenVisible } from '../../db/distribution.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { accountNameOf, currentPrincipal } from '../../telemetry/context.ts'
 import { ResultBudget } from './result-budget.ts'
 
 /** A poll of all waits takes at most this part of the time, within these intervals. */

@@ -8,17 +8,21 @@
  *   O2. `end` is sent only if one snapshot shows that the run has ended and that no chunk follows the position.
  *   O3. The repeat of a command does not run its handler, so it streams only the run that the handler saw.
  */
-import { frameworkExecutor, OPTIMIZATION_FENCE, type Transaction } from '../../db/index.ts'
+import { frameworkExecutor } from '../../db/framework-schema.ts'
+import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import type { Transaction } from '../../db/database.ts'
 import {
   type EventRoute,
   type EventStreamRequest,
   FINAL_EVENT_ID,
-  type ServiceContext,
-} from '../../execution/context/index.ts'
-import type { MappedWorkflowWatch, WorkflowStatus, WorkflowWatch } from '../../model/index.ts'
-import { currentPrincipal } from '../../telemetry/index.ts'
-import { RECEIPTS_SQL } from '../jobs/index.ts'
-import { IS_EXPIRED, keyOf, STATUS_SQL, workflowValues } from '../workflows/index.ts'
+} from '../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { MappedWorkflowWatch, WorkflowWatch } from '../../model/streaming/streamed-output.ts'
+import type { WorkflowStatus } from '../../model/workflows/workflow-client.ts'
+import { currentPrincipal } from '../../telemetry/context.ts'
+import { RECEIPTS_SQL } from '../jobs/receipts.ts'
+import { IS_EXPIRED, keyOf, STATUS_SQL } from '../workflows/client.ts'
+import { workflowValues } from '../workflows/values.ts'
 import { encodeEvent, formatReceipts, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
 

@@ -2,23 +2,18 @@
  * The operator actions on the shards of a service. A move that one of them starts runs in the same
  * process, which is an instance or the command line.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  type LoadQuery,
-  MEASURES,
-  type MoveOptions,
-  type PlanRequest,
-  type ShardOperations,
-  ShardOperator,
-} from './rebalancing/index.ts'
-import { LOAD_RETENTION_MS } from './load/index.ts'
-import {
-  type AdminOperations,
-  change,
-  type OperationCall,
-  type Parameters,
-  read,
-} from '../../host/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type {
+  LoadQuery,
+  MoveOptions,
+  PlanRequest,
+  ShardOperations,
+} from './rebalancing/operations.ts'
+import { MEASURES } from './rebalancing/status.ts'
+import { ShardOperator } from './rebalancing/operator.ts'
+import { LOAD_RETENTION_MS } from './load/load-store.ts'
+import { type AdminOperations, change, type OperationCall, read } from '../../host/operation.ts'
+import type { Parameters } from '../../host/parameters.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
 
 /** The result of each operation. */

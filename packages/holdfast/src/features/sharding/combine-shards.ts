@@ -1,10 +1,14 @@
 /**
  * Combines the snapshots of a service's shards into one snapshot of the service.
  */
-import { assert } from '../../base/errors/index.ts'
-import { addQueueCounts } from '../../execution/work/index.ts'
-import { combineProjectionStatuses } from '../event-sourcing/projections/index.ts'
-import type { DatabaseSnapshot, ServiceSnapshot, ShardSnapshot } from '../../host/metrics/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { addQueueCounts } from '../../execution/work/measure.ts'
+import { combineProjectionStatuses } from '../event-sourcing/projections/combine-statuses.ts'
+import type {
+  DatabaseSnapshot,
+  ServiceSnapshot,
+  ShardSnapshot,
+} from '../../host/metrics/snapshot.ts'
 
 /** The totals have no `database` unless every shard was measured, because they would be too low. */
 export function combineShardSnapshots(

@@ -1,18 +1,16 @@
 /**
  * Attaches sharding to the core.
  */
-import type { Feature } from '../../host/index.ts'
+import type { Feature } from '../../host/feature.ts'
 import { IS_USED } from '../usage/usage.ts'
-import { reportError } from '../../telemetry/index.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
-import {
-  findMisplacedJob,
-  MOVED_FEATURES,
-  verifyShardTables,
-  verifyStreamBuckets,
-  verifyUnsharded,
-} from './routing/index.ts'
+import { findMisplacedJob } from './routing/unassigned.ts'
+import { MOVED_FEATURES } from './routing/bucket-tables.ts'
+import { verifyShardTables } from './routing/table-check.ts'
+import { verifyStreamBuckets } from './routing/unassigned-streams.ts'
+import { verifyUnsharded } from './routing/membership.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
 import { SHARDING_MIGRATIONS } from './tables.ts'
 

@@ -1,10 +1,11 @@
 /**
  * Reads how many buckets each shard of a service owns, and which moves are unfinished.
  */
-import type { Database } from '../../db/index.ts'
-import { isUnfinished } from './rebalancing/index.ts'
-import { listMoves, type Move } from './moves/index.ts'
-import type { DirectorySnapshot } from '../../host/metrics/index.ts'
+import type { Database } from '../../db/database.ts'
+import { isUnfinished } from './rebalancing/operator.ts'
+import { listMoves } from './moves/move-store.ts'
+import type { Move } from './moves/move.ts'
+import type { DirectorySnapshot } from '../../host/metrics/snapshot.ts'
 
 const SELECT_BUCKETS = 'select shard, count(*)::int as buckets from hf.shard_route group by shard'
 

@@ -5,14 +5,15 @@
  * The shard's jobs and runs are not claimed until the comparison is recorded. A shard that is down does not
  * delay that, because its outage would spread. The comparison is repeated until it includes them all.
  */
-import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../execution/background/background-worker.ts'
 import {
   closeOutdatedCopies,
   compareOwners,
   ownerError,
   type ReadableShards,
-} from './moves/index.ts'
-import type { ShardLink } from './routing/index.ts'
+} from './moves/restored-owners.ts'
+import type { ShardLink } from './routing/shard-link.ts'
 import { SERVER_SQL } from './tables.ts'
 
 const POLL_INTERVAL_MS = 4_000

@@ -5,8 +5,8 @@
  * for one shard would take the others down too. A relay sees the service as healthy only if
  * every shard accepts writes, because it would otherwise count an outage against the event.
  */
-import { assert } from '../../base/errors/index.ts'
-import type { HealthChecks, Readiness } from '../../host/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { HealthChecks, Readiness } from '../../host/health.ts'
 
 /** Combines the checks of the shards, by name. */
 export function combineShardHealth(shards: ReadonlyMap<string, HealthChecks>): HealthChecks {

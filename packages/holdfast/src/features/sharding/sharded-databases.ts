@@ -7,33 +7,30 @@
  *       the background. Any other failure of a shard prevents the start.
  *   D3. A service does not start while the reachable shards disagree about the owner of a bucket.
  */
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import type { MigrateResult } from '../../db/index.ts'
-import {
-  checkDatabase,
-  type CreateDatabaseHost,
-  type DatabaseHost,
-  type Health,
-  type HostOptions,
-  type Phase,
-  serveHealth,
-  type ServiceDatabases,
-} from '../../host/index.ts'
-import type { ServiceSnapshot } from '../../host/metrics/index.ts'
-import { findShardNamesProblem, type Sharding } from '../../model/index.ts'
-import type { Server } from '../../rpc/index.ts'
-import { BackgroundLoop, type StepResult } from '../../execution/background/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { MigrateResult } from '../../db/migrations/migrate.ts'
+import { checkDatabase, type Health, type Phase, serveHealth } from '../../host/health.ts'
+import type {
+  CreateDatabaseHost,
+  DatabaseHost,
+  ServiceDatabases,
+} from '../../host/service-databases.ts'
+import type { HostOptions } from '../../host/host-options.ts'
+import type { ServiceSnapshot } from '../../host/metrics/snapshot.ts'
+import { findShardNamesProblem } from '../../model/sharding/sharding.ts'
+import type { Sharding } from '../../model/sharding/sharding-options.ts'
+import type { Server } from '../../rpc/server/server.ts'
+import { BackgroundLoop, type StepResult } from '../../execution/background/background-loop.ts'
 import { combineShardSnapshots } from './combine-shards.ts'
-import { compareOwners, createCutOverRecovery, ownerError } from './moves/index.ts'
+import { compareOwners, ownerError } from './moves/restored-owners.ts'
+import { createCutOverRecovery } from './moves/stalled-cut-overs.ts'
 import { findReadable, OwnerCheck } from './owner-check.ts'
-import { ShardOperator } from './rebalancing/index.ts'
-import {
-  joinShards,
-  readKeyLengthMax,
-  recordShardedTables,
-  type ShardLink,
-  ShardSet,
-} from './routing/index.ts'
+import { ShardOperator } from './rebalancing/operator.ts'
+import { joinShards } from './routing/membership.ts'
+import { readKeyLengthMax, recordShardedTables } from './routing/table-check.ts'
+import type { ShardLink } from './routing/shard-link.ts'
+import { ShardSet } from './routing/router.ts'
 import { combineShardHealth } from './shard-health.ts'
 
 const RETRY_MS = 1_000

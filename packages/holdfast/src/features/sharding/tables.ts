@@ -2,7 +2,7 @@
  * The tables of a sharded service: its directory (ADR 0060), its moves (ADR 0061) and its load. The
  * ownership of buckets and their fence belong to the core.
  */
-import type { Migration } from '../../db/index.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 /** A SQL expression on `hf.shard_identity`. It changes with every restart, failover and restore. */
 export const SERVER_SQL = `extract(epoch from pg_postmaster_start_time())::text || '/' || tableoid::text`

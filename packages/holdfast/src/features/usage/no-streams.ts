@@ -2,9 +2,10 @@
  * The `streams` and `projections` of a handler whose service declares no streams. They report the
  * missing declaration, without the code of event sourcing.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { ServiceContext, ServiceHooks } from '../../execution/context/index.ts'
-import { invalidDeclaration, type StreamFeed, type StreamWriter } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { ServiceContext, ServiceHooks } from '../../execution/context/service-context.ts'
+import { invalidDeclaration } from '../../model/options.ts'
+import type { StreamFeed, StreamWriter } from '../../model/event-sourcing/stream-client.ts'
 
 const reject = (): Promise<never> =>
   Promise.reject(

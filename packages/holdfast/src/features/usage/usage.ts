@@ -2,8 +2,8 @@
  * Says whether a service uses each of the features that are loaded on demand. The answer must be
  * known before the feature's code is loaded (ADR 0106).
  */
-import type { Feature } from '../../host/index.ts'
-import { freshnessesOf } from '../../model/index.ts'
+import type { Feature } from '../../host/feature.ts'
+import { freshnessesOf } from '../../model/freshness.ts'
 
 /** The name of such a feature. */
 export type OnDemandFeature =

@@ -1,8 +1,8 @@
 /**
  * Validates a copy of a versioned value that comes from storage or from another replica.
  */
-import { escapeText } from '../../base/errors/index.ts'
-import type { Schema } from '../../model/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import type { Schema } from '../../model/schema.ts'
 import { DEPTH_MAX, isJson, isPlainObject } from './json-value.ts'
 import { findUnseen, formatDot, type Sibling, sortSiblings, type Versioned } from './siblings.ts'
 import {

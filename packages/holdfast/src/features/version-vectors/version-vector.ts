@@ -5,7 +5,7 @@
  * pruning forgets nothing. Riak instead drops entries by age and count, after which an old version
  * looks concurrent with the version that replaced it (ADR 0056).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /** The set of writes that a copy or a reader has seen. */
 export interface History {

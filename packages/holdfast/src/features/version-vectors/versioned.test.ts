@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { z } from 'zod'
-import { type Versioned, versioned } from './index.ts'
+import type { Versioned } from './siblings.ts'
+import { versioned } from './versioned.ts'
 
 const REPLICAS = ['a', 'b', 'constructor', '7'] as const
 const text = versioned({ schema: z.string(), retired: ['old'] })

@@ -4,8 +4,8 @@
  * A declared merge runs when the value is read, and the copy keeps its siblings. Replicas therefore
  * converge even if that function is not associative or idempotent (ADR 0056).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Schema } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Schema } from '../../model/schema.ts'
 import { assertPrunedAreKnown, parseCopy, parseValue } from './parse.ts'
 import { findUnseen, mergeCopies, sortSiblings, type Versioned } from './siblings.ts'
 import {

@@ -2,8 +2,11 @@
  * The operator actions on workflows.
  * A read-only token receives no inputs, results, payloads, keys or progress messages.
  */
-import { assert, usageError } from '../../base/errors/index.ts'
-import { type Database, DatabaseView, isOwnedSql } from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { usageError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
+import { DatabaseView } from '../../db/database-view.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
 import {
   type AdminOperations,
   change,
@@ -11,23 +14,18 @@ import {
   type OperationCall,
   read,
   withoutKey,
-} from '../../host/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
-import {
-  type Dismissal,
-  findOperation,
-  type Found,
-  GROUP_PARAMETERS,
-  type GroupRepair,
-  operatorStore,
-  readAllowed,
-  readDismissal,
-  readWaitReasons,
-  searchOperations,
-  type SearchResult,
-  type Selection,
-  type WaitReason,
-} from '../jobs/index.ts'
+} from '../../host/operation.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { type Dismissal, readDismissal } from '../jobs/overview/dismissal.ts'
+import { findOperation } from '../jobs/text-search.ts'
+import type { Found } from '../jobs/search.ts'
+import { GROUP_PARAMETERS, type GroupRepair } from '../jobs/overview/group-repair.ts'
+import { operatorStore } from '../jobs/store.ts'
+import { readAllowed } from '../jobs/risks.ts'
+import { readWaitReasons } from '../jobs/wait-facts.ts'
+import { searchOperations, type SearchResult } from '../jobs/search-operations.ts'
+import type { Selection } from '../jobs/selection.ts'
+import type { WaitReason } from '../jobs/wait-reasons.ts'
 import {
   abandonRun,
   type AbandonedRun,

@@ -4,40 +4,37 @@
  * It depends only on the journal and not on the declared function, so it also works when the deployed function
  * cannot continue a run.
  */
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { auditStatement, type Database, epochMs, type Operator } from '../../db/index.ts'
-import { toStoredText } from '../../execution/background/index.ts'
-import { type AttemptRecord, CANCEL_SQL } from '../../execution/work/index.ts'
-import {
-  type CancelWorkflowResult,
-  type JobProgress,
-  WORKFLOW_JOB_PREFIX,
-  type WorkflowFailure,
-  type WorkflowStatus,
-  type WorkPage,
-} from '../../model/index.ts'
-import { withoutMarks } from '../../model/serialization/index.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { auditStatement, type Operator } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { toStoredText } from '../../execution/background/stored-values.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
+import { CANCEL_SQL } from '../../execution/work/transitions.ts'
+import type {
+  CancelWorkflowResult,
+  WorkflowFailure,
+  WorkflowStatus,
+} from '../../model/workflows/workflow-client.ts'
+import type { JobProgress } from '../../model/jobs/job-client.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import type { WorkPage } from '../../model/jobs/work-filter.ts'
+import { withoutMarks } from '../../model/serialization/stored-json.ts'
 import {
   type Bind,
   buildStatement,
-  CURSOR_SQL,
   ENDED_AT_SQL,
-  ERASE_SQL,
-  eraseKeysSql,
-  findPage,
-  findUnnamed,
-  type Found,
-  type FoundRisk,
-  HAS_CHANGED,
   INPUT_PREVIEW_SQL,
-  IS_ERASED_SQL,
   matchesSql,
-  operatorStore,
   type Selection,
-  type Store,
-  type StoreTransaction,
-  withJsonRows,
-} from '../jobs/index.ts'
+} from '../jobs/selection.ts'
+import { CURSOR_SQL, findPage, type Found } from '../jobs/search.ts'
+import { ERASE_SQL } from '../jobs/changes.ts'
+import { eraseKeysSql } from '../jobs/erase-keys.ts'
+import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
+import { HAS_CHANGED } from '../jobs/revisions.ts'
+import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
+import { operatorStore, type Store, type StoreTransaction, withJsonRows } from '../jobs/store.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
 import { cancelRun, IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'

@@ -2,10 +2,10 @@
  * Plans the next attempt of a step or of its compensation, once `planner.ts` has chosen that step. It does no I/O.
  * The invariants that it cites are in that file.
  */
-import { TRANSACTION_MS } from '../jobs/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
-import type { EdgeOperation } from '../../model/index.ts'
+import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { unqualifyId } from '../../execution/auth/tenant-id.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Action, halt, withAttempts } from './outcomes.ts'
 import { type Circumstances, isTransactional } from './plan.ts'

@@ -1,10 +1,10 @@
 /**
  * Reads what has become of the children of a run's steps, which the run's own journal does not record.
  */
-import type { Database } from '../../db/index.ts'
-import { ATTEMPT_SQL } from '../../execution/work/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
+import type { Database } from '../../db/database.ts'
+import { ATTEMPT_SQL } from '../../execution/work/history.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import { attemptOf, type Entry, taskOf } from './states.ts'
 import { toJournal } from './stored-journal.ts'

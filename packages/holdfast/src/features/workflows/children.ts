@@ -10,32 +10,22 @@
  *   D4. A step whose descendants have a pivot is neither stopped nor compensated. If it cannot succeed, it lets all
  *       children end and then waits for an operator, because a `catch` could not know what has taken effect.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { type Database, queryByIndex, type Transaction } from '../../db/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { usesReceipts } from '../../execution/index.ts'
-import { CANCEL_SQL, setStatusSql } from '../../execution/work/index.ts'
-import { describeIssues } from '../../model/index.ts'
-import {
-  capture,
-  captureForKey,
-  toSchemaInput,
-  withoutMarks,
-  writeStored,
-} from '../../model/serialization/index.ts'
-import {
-  addReceipts,
-  RECEIPTS_MAX,
-  CHILD_STATE_SQL,
-  CHILD_STATES,
-  deriveKey,
-  enqueueJobs,
-  type JobAccess,
-  type JobParent,
-  toJobRow,
-  mayTakeEffectSql,
-} from '../jobs/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Database, Transaction } from '../../db/database.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { unqualifyId } from '../../execution/auth/tenant-id.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { usesReceipts } from '../../execution/receipts.ts'
+import { CANCEL_SQL, setStatusSql } from '../../execution/work/transitions.ts'
+import { describeIssues } from '../../model/schema.ts'
+import { capture, captureForKey, writeStored } from '../../model/serialization/serialize.ts'
+import { toSchemaInput } from '../../model/serialization/validate.ts'
+import { withoutMarks } from '../../model/serialization/stored-json.ts'
+import { addReceipts, RECEIPTS_MAX } from '../jobs/receipts.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '../jobs/enqueue.ts'
+import { mayTakeEffectSql } from '../jobs/changes.ts'
 import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
 import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'

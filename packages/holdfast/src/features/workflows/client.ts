@@ -8,49 +8,38 @@
  *   C3. Every statement names the principal's tenant, so none reaches another's runs.
  *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import {
-  type Executor,
-  IN_CURRENT_BUCKET,
-  inMs,
-  PRODUCER_CONDITION,
-  sqlTag,
-  STUCK_AFTER_SQL,
-} from '../../db/index.ts'
-import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
-import { toStoredText } from '../../execution/background/index.ts'
-import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/index.ts'
-import {
-  assertKnownOptions,
-  type CancelWorkflowResult,
-  type Principal,
-  type Schema,
-  type StartedWorkflow,
-  type StartOptions,
-  type Workflow,
-  type WorkflowStatus,
-} from '../../model/index.ts'
-import {
-  holdsSecret,
-  jsonOf,
-  type SerializedWork,
-  STORED_UNDEFINED,
-} from '../../model/serialization/index.ts'
-import {
-  accountNameOf,
-  currentContext,
-  formatTraceparent,
-  type WorkflowChange,
-} from '../../telemetry/index.ts'
-import {
-  checkStart,
-  deriveKey,
-  IS_ERASED_SQL,
-  type JobAccess,
-  type JobParent,
-  storedPrincipalOf,
-  wakeSql,
-} from '../jobs/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Executor } from '../../db/connection.ts'
+import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
+import { inMs } from '../../db/sql-times.ts'
+import { PRODUCER_CONDITION } from '../../db/producer.ts'
+import { sqlTag } from '../../db/statement-tags.ts'
+import { STUCK_AFTER_SQL } from '../../db/tables/work.ts'
+import { qualifyId, unqualifyId } from '../../execution/auth/tenant-id.ts'
+import { toStoredText } from '../../execution/background/stored-values.ts'
+import { fingerprint as fastFingerprint, slowFingerprint } from '../../execution/fingerprint.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type {
+  CancelWorkflowResult,
+  StartedWorkflow,
+  WorkflowStatus,
+} from '../../model/workflows/workflow-client.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { Schema } from '../../model/schema.ts'
+import type { StartOptions } from '../../model/jobs/job-client.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { holdsSecret } from '../../model/serialization/secrets.ts'
+import { jsonOf, type SerializedWork } from '../../model/serialization/serialize.ts'
+import { STORED_UNDEFINED } from '../../model/serialization/stored-json.ts'
+import { accountNameOf, currentContext } from '../../telemetry/context.ts'
+import { formatTraceparent } from '../../telemetry/trace-context.ts'
+import type { WorkflowChange } from '../../telemetry/events.ts'
+import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
+import { storedPrincipalOf } from '../jobs/actor.ts'
+import { wakeSql } from '../jobs/tables.ts'
 import {
   type EventKey,
   findFirstResult,

@@ -5,8 +5,8 @@
  *   K1. One statement stores an event and its key, or neither. That holds even if the caller has no transaction.
  *   K2. A run keeps its latest `KEYS_KEPT` keys in all of its cycles, until the run is deleted.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Executor } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Executor } from '../../db/connection.ts'
 
 /** What `workflows.send` returns. */
 export type SendResult = 'sent' | 'not-started' | 'too-late'

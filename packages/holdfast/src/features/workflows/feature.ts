@@ -1,10 +1,10 @@
 /**
  * Attaches workflows to the core. The worker of the jobs claims the runs, and measures and limits them.
  */
-import { assert } from '../../base/errors/index.ts'
-import type { Feature } from '../../host/index.ts'
-import { handlesSharedEvents } from '../../model/index.ts'
-import { jobsFeature } from '../jobs/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Feature } from '../../host/feature.ts'
+import { handlesSharedEvents } from '../../model/worker.ts'
+import { jobsFeature } from '../jobs/feature.ts'
 import { WORKFLOW_OPERATIONS } from './admin-operations.ts'
 import { admitRelease } from './releases.ts'
 import { WorkflowAttempt } from './run.ts'

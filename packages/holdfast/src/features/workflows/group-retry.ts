@@ -2,21 +2,22 @@
  * Retries the runs in a group of errors (`jobs/overview/group-repair.ts`). A child whose failure has stopped its
  * parent cannot run alone, so it is repaired through the highest ancestor that has failed with it.
  */
-import { uuid } from '../../base/world/index.ts'
-import type { Database } from '../../db/index.ts'
-import type { OperationCall } from '../../host/index.ts'
-import { stepGroupOf, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { Database } from '../../db/database.ts'
+import type { OperationCall } from '../../host/operation.ts'
+import { stepGroupOf } from '../../model/workflows/workflow.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { buildStatement } from '../jobs/selection.ts'
 import {
-  buildStatement,
   type GroupConditions,
   type GroupMember,
   type GroupRepair,
-  type JobParent,
-  operatorStore,
-  readAllowed,
   repairGroup,
   type RepairOutcome,
-} from '../jobs/index.ts'
+} from '../jobs/overview/group-repair.ts'
+import type { JobParent } from '../jobs/enqueue.ts'
+import { operatorStore } from '../jobs/store.ts'
+import { readAllowed } from '../jobs/risks.ts'
 import { isRefusal, retryRun, risksOf, type RunTarget } from './admin.ts'
 import type { Journal } from './journal.ts'
 import { describeRepair, type RepairedStep, type RepairReport } from './repair-report.ts'

@@ -4,8 +4,9 @@
  *
  * Entries are never modified, so a copy of the journal is a cheap draft that is discarded if it cannot be saved.
  */
-import { assert, type Code } from '../../base/errors/index.ts'
-import type { WorkflowChange } from '../../telemetry/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { WorkflowChange } from '../../telemetry/events.ts'
 import type { ReceivedRecord } from './received-values.ts'
 import {
   type Attempts,

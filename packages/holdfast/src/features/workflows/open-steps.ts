@@ -10,8 +10,8 @@
  * of microtasks. A function that awaits one step at a time never needs an experiment.
  * `losers.ts` decides what follows from the findings (ADR 0114).
  */
-import { drainMicrotasks, watchPromises } from '../../base/world/index.ts'
-import { currentContext, type WorkflowScope } from '../../telemetry/index.ts'
+import { drainMicrotasks, watchPromises } from '../../base/world/promises.ts'
+import { currentContext, type WorkflowScope } from '../../telemetry/context.ts'
 import type { Journal } from './journal.ts'
 import {
   PRETENDED_FAILURE,

@@ -9,20 +9,20 @@
  *   O4. With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's function or its compensation again.
  *       Only `fail` and `abort` fail such a step. After any other error, it waits for an operator.
  */
-import { assert, type Code, isHoldfastError } from '../../base/errors/index.ts'
-import { toStoredText } from '../../execution/background/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { toStoredText } from '../../execution/background/stored-values.ts'
+import { afterAttempt, parkUnknown } from '../../execution/work/retries.ts'
 import {
-  afterAttempt,
   appendRecord,
   type AttemptOrigin,
   type AttemptRecord,
-  type ErrorClass,
-  errorCodeOf,
-  LEASE_EXPIRED,
-  parkUnknown,
-  RetryRequest,
   toAttemptRecord,
-} from '../../execution/work/index.ts'
+} from '../../execution/work/history.ts'
+import { type ErrorClass, errorCodeOf } from '../../execution/work/classify-error.ts'
+import { LEASE_EXPIRED } from '../../execution/work/lease-duration.ts'
+import { RetryRequest } from '../../execution/work/endings.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import type { Request } from './requests.ts'
 import {

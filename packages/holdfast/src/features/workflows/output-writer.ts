@@ -8,12 +8,12 @@
  *   W3. The result is saved only if the database has all of the step's chunks. After a failover has lost some, the
  *       step runs again.
  */
-import { queryByIndex } from '../../db/index.ts'
-import { StoredValues } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Lease } from '../../execution/work/index.ts'
-import type { Workflow } from '../../model/index.ts'
-import { withShortLockWaits } from '../jobs/index.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { StoredValues } from '../../execution/background/stored-values.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Lease } from '../../execution/work/kind.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { withShortLockWaits } from '../jobs/lock-waits.ts'
 
 const BATCH_MS = 50
 const CHUNKS_MAX = 100_000

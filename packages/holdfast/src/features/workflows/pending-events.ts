@@ -8,9 +8,10 @@
  *   E3. The events that a run holds when it ends are reported as left over. They stay stored, because a repair
  *       can continue the run.
  */
-import { epochMs, type FinalStatement } from '../../db/index.ts'
-import { describeError, toStoredText } from '../../execution/background/index.ts'
-import type { Workflow } from '../../model/index.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { FinalStatement } from '../../db/database.ts'
+import { describeError, toStoredText } from '../../execution/background/stored-values.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
 import type { Journal } from './journal.ts'
 import { parseAccepted } from './received-values.ts'
 import type { Request, TimerRequest } from './requests.ts'

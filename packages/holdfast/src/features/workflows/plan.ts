@@ -1,8 +1,8 @@
 /**
  * What the planner receives and returns.
  */
-import type { Code } from '../../base/errors/index.ts'
-import type { SerializedWork } from '../../model/serialization/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { SerializedWork } from '../../model/serialization/serialize.ts'
 import type { Action } from './outcomes.ts'
 import type { PendingEvent } from './pending-events.ts'
 import type { Replay, ReplaySource } from './replay.ts'

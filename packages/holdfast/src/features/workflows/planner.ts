@@ -23,10 +23,10 @@
  *   P11. Nothing is compensated while an operator has to find out whether a step has taken effect.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { assert } from '../../base/errors/index.ts'
-import { toDueTime } from '../../base/time/index.ts'
-import { devHooks } from '../../base/world/index.ts'
-import { toStoredText } from '../../execution/background/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { toDueTime } from '../../base/time/delay.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import { toStoredText } from '../../execution/background/stored-values.ts'
 import { AttemptPlanner } from './attempt-planner.ts'
 import type { Journal } from './journal.ts'
 import { Losers, paidLoserError } from './losers.ts'

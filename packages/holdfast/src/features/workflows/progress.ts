@@ -5,8 +5,8 @@
  * plan, and is saved together with the outcome that has led to it. A replay can therefore skip the reports that it
  * repeats, and a transaction that is rolled back publishes none of those that follow it.
  */
-import type { JobProgress } from '../../model/index.ts'
-import { encodeProgress } from '../jobs/index.ts'
+import type { JobProgress } from '../../model/jobs/job-client.ts'
+import { encodeProgress } from '../jobs/values.ts'
 import { workflowValues } from './values.ts'
 
 /** Each progress is JSON text, or null to keep the stored one. */

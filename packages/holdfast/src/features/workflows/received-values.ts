@@ -16,12 +16,10 @@
  */
 import { hash } from 'node:crypto'
 import { types } from 'node:util'
-import type { Schema } from '../../model/index.ts'
-import {
-  canonicalJson,
-  isPlainObject,
-  withoutRefinements,
-} from '../../model/serialization/index.ts'
+import type { Schema } from '../../model/schema.ts'
+import { canonicalJson } from '../../model/serialization/json.ts'
+import { isPlainObject } from '../../model/serialization/shape.ts'
+import { withoutRefinements } from '../../model/serialization/refinements.ts'
 import { decodeResult, encodeResult, workflowValues } from './values.ts'
 
 /** The text of a `Patch`, by a hash of the stored text and the version (F3). It is empty if nothing differed. */

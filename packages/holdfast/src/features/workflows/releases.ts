@@ -13,20 +13,20 @@
  *       another program or to a newer release. If they do not, they are reported as orphaned when they are due.
  */
 import { hash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { devHooks } from '../../base/world/index.ts'
-import { type Database, isHeldSql, isOwnedSql, queryByIndex } from '../../db/index.ts'
-import { toStoredText } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { selectStoredNames } from '../../execution/work/index.ts'
-import {
-  type Principal,
-  type Service,
-  type Workflow,
-  WORKFLOW_JOB_PREFIX,
-} from '../../model/index.ts'
-import { createLogger } from '../../telemetry/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import type { Database } from '../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import { toStoredText } from '../../execution/background/stored-values.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { selectStoredNames } from '../../execution/work/orphans.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { Service } from '../../model/service.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { createLogger } from '../../telemetry/logger.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
 import { type PendingEvent, pendingEventsSql } from './pending-events.ts'

@@ -1,7 +1,7 @@
 /**
  * What an operator confirms in the preview of a repair (`jobs/revisions.ts`). It does no I/O.
  */
-import { deriveKey } from '../jobs/index.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
 import type { RunRepair } from './repair.ts'
 
 /** Returns the revision of the run's row, followed by a digest of what happens to the run and its descendants. */

@@ -1,7 +1,7 @@
 /**
  * What a repair does, as the command line and the console show it before and after they apply it.
  */
-import type { FoundRisk } from '../jobs/index.ts'
+import type { FoundRisk } from '../jobs/risks.ts'
 
 const CHANGES = {
   retried: 'runs again with the same idempotency key',

@@ -1,8 +1,9 @@
 /**
  * What an operator asks of a repair, and how a repair refuses.
  */
-import type { Job, RepairOptions } from '../../model/index.ts'
-import { describeRisks, type FoundRisk } from '../jobs/index.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { RepairOptions } from '../../model/jobs/work-filter.ts'
+import { describeRisks, type FoundRisk } from '../jobs/risks.ts'
 
 /** What an operator knows about a step. `result` is the text from `encodeResult`. */
 export interface Assumption {

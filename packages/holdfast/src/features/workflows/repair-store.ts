@@ -7,17 +7,13 @@
  *       (`repaired-children.ts`), so a child never acts before the steps that precede it have run again.
  *   G3. A child that has ended is repaired by itself only while every ancestor waits for it and is not canceled.
  */
-import { epochMs } from '../../db/index.ts'
-import { RETRY_SQL } from '../../execution/work/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
-import {
-  CHILD_STATE_SQL,
-  CHILD_STATES,
-  JOB_RISKS_SQL,
-  type JobParent,
-  RETRIED_CONTEXT_SQL,
-  REVISION_SQL,
-} from '../jobs/index.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { RETRY_SQL } from '../../execution/work/transitions.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
+import { JOB_RISKS_SQL } from '../jobs/risks.ts'
+import type { JobParent } from '../jobs/enqueue.ts'
+import { RETRIED_CONTEXT_SQL, REVISION_SQL } from '../jobs/revisions.ts'
 import { STATUS_SQL } from './client.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { RepairRefused } from './repair-request.ts'

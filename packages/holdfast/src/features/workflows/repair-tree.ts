@@ -4,8 +4,8 @@
  * An effect stands if it may have happened and was not undone. A journal does not say why the function asked for a
  * step, so any step beside or after a failure is taken for a possible fallback.
  */
-import type { WorkflowStatus } from '../../model/index.ts'
-import type { FoundRisk } from '../jobs/index.ts'
+import type { WorkflowStatus } from '../../model/workflows/workflow-client.ts'
+import type { FoundRisk } from '../jobs/risks.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Entry, hasEnded, mayHaveEffect } from './states.ts'
 

@@ -10,9 +10,10 @@
  *   F5. Descendants follow the same rules, and their risks are those of their parent.
  *   F6. A repaired run starts no new step in place of one whose effect stands, even if a release has renamed that one.
  */
-import { assert } from '../../base/errors/index.ts'
-import { type Risk, stepGroupOf } from '../../model/index.ts'
-import { findUnnamed, type FoundRisk } from '../jobs/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Risk } from '../../model/jobs/work-filter.ts'
+import { stepGroupOf } from '../../model/workflows/workflow.ts'
+import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,

@@ -4,8 +4,8 @@
  * The steps before this one may have run again, and returned other results. A child therefore gets the input that the
  * function has computed now. Its old one could name a reservation that has been released.
  */
-import { epochMs } from '../../db/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/index.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { type Revival, revive, type StoredRow } from './repair-store.ts'
 import { toJournal } from './stored-journal.ts'
 import { CANCELED_BY_PARENT, type Query } from './tree.ts'

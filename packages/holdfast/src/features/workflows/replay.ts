@@ -12,22 +12,25 @@
  *   R2. Nothing is thrown to suspend the function. Its promises are dropped, so no `catch` or `finally` runs.
  *   R3. The first mistake is final, even if the function catches its error.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { drainMicrotasks, rejectionWatcher, toDate } from '../../base/world/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
-import { describeError, toStoredKey, toStoredText } from '../../execution/background/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { drainMicrotasks, rejectionWatcher } from '../../base/world/promises.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { unqualifyId } from '../../execution/auth/tenant-id.ts'
 import {
-  deepFreeze,
-  type EdgeOperation,
-  jobOperation,
-  type JobProgress,
-  type Principal,
-  Refused,
-  type Service,
-  StepFailed,
-  type Workflow,
-} from '../../model/index.ts'
-import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/index.ts'
+  describeError,
+  toStoredKey,
+  toStoredText,
+} from '../../execution/background/stored-values.ts'
+import { deepFreeze } from '../../model/freeze.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import { jobOperation } from '../../model/jobs/job.ts'
+import type { JobProgress } from '../../model/jobs/job-client.ts'
+import type { Principal } from '../../model/principal.ts'
+import { Refused } from '../../model/outcome.ts'
+import type { Service } from '../../model/service.ts'
+import { StepFailed } from '../../model/workflows/step-failed.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { currentContext, runInContext, type WorkflowScope } from '../../telemetry/context.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { EventReader, type PendingEvent } from './pending-events.ts'
 import { RunProgress } from './progress.ts'

@@ -5,24 +5,24 @@
  * Each attempt of a step is a child of the span in which the run was started (ADR 0047). If there was none, the first
  * worker records an empty span in its place, and saves its IDs with the journal.
  */
-import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
-import { jobOperation, stepGroupOf, type Workflow } from '../../model/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { unqualifyId } from '../../execution/auth/tenant-id.ts'
+import { jobOperation } from '../../model/jobs/job.ts'
+import { stepGroupOf, type Workflow } from '../../model/workflows/workflow.ts'
 import {
   childTrace,
-  type ErrorDetails,
-  errorTypeOf,
   formatTraceparent,
   isUndecided,
   newTrace,
-  type OperationContext,
   parseTraceparent,
-  reportError,
-  runInContext,
   type Trace,
-  type WorkflowScope,
-} from '../../telemetry/index.ts'
-import { type AttemptOptions, isFailureReason } from '../jobs/index.ts'
+} from '../../telemetry/trace-context.ts'
+import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
+import { errorTypeOf } from '../../telemetry/tracer.ts'
+import { type OperationContext, runInContext, type WorkflowScope } from '../../telemetry/context.ts'
+import type { AttemptOptions } from '../jobs/attempt.ts'
+import { isFailureReason } from '../jobs/failures.ts'
 import type { Header, Journal, Notice } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { isRecentMisfit } from './parking.ts'

@@ -2,25 +2,21 @@
  * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
  */
 import { AsyncResource } from 'node:async_hooks'
-import type { Delay, Duration } from '../../base/time/index.ts'
-import { captureTransaction } from '../../db/index.ts'
-import { copyForAttempt } from '../../execution/index.ts'
-import {
-  assertKnownOptions,
-  canStart,
-  type EdgeOperation,
-  edgeOperations,
-  type Job,
-  optionMs,
-  type QueueOptions,
-  resolveQueueRetry,
-  type RetryPolicy,
-  type Schema,
-  type Service,
-  type Workflow,
-} from '../../model/index.ts'
-import { currentContext, runInContext } from '../../telemetry/index.ts'
-import { TRANSACTION_MS } from '../jobs/index.ts'
+import type { Delay } from '../../base/time/delay.ts'
+import type { Duration } from '../../base/time/duration.ts'
+import { captureTransaction } from '../../db/transaction-context.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import { assertKnownOptions, optionMs } from '../../model/options.ts'
+import { canStart } from '../../model/worker.ts'
+import { type EdgeOperation, edgeOperations } from '../../model/edge.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { type QueueOptions, resolveQueueRetry } from '../../model/work-queue.ts'
+import type { RetryPolicy } from '../../model/retry-policy.ts'
+import type { Schema } from '../../model/schema.ts'
+import type { Service } from '../../model/service.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { currentContext, runInContext } from '../../telemetry/context.ts'
+import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { workflowValues } from './values.ts'
 
 type Work = (context: never) => unknown

@@ -12,44 +12,35 @@
  *   U4. Once a step has returned, trouble with the database repeats only the save.
  */
 import { AsyncResource } from 'node:async_hooks'
-import { Wakeup } from '../../base/async/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import { devHooks } from '../../base/world/index.ts'
-import { type FinalStatement, findDatabaseError, type Transaction } from '../../db/index.ts'
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import type { FinalStatement, Transaction } from '../../db/database.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { classifyError, isFenced } from '../../execution/work/classify-error.ts'
 import {
-  classifyError,
   describeLostLease,
-  Endings,
-  InterruptedError,
-  isFenced,
-  type Lease,
   leaseMsOf,
-  originOf,
-  type Outcome,
-  park,
-  type Release,
-  release,
-  toAttemptRecord,
   unconfirmedMsMax,
-  UNTIL_PROCESS_ENDS,
-  type WorkAttempt,
-} from '../../execution/work/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { awaitQueries } from '../../execution/index.ts'
-import type { Workflow } from '../../model/index.ts'
-import type { WorkflowScope } from '../../telemetry/index.ts'
-import {
-  type AttemptOptions,
-  commitFenced,
-  type FencedTransaction,
-  type FenceForm,
-  correctRetention,
-  deriveKey,
-  recordingCalls,
-  TRANSACTION_MS,
-  withShortLockWaits,
-  WriteRetrier,
-} from '../jobs/index.ts'
+} from '../../execution/work/lease-duration.ts'
+import { Endings } from '../../execution/work/endings.ts'
+import { InterruptedError } from '../../execution/work/function-runner.ts'
+import type { Lease, Outcome, WorkAttempt } from '../../execution/work/kind.ts'
+import { originOf, toAttemptRecord } from '../../execution/work/history.ts'
+import { park } from '../../execution/work/retries.ts'
+import { release, type Release, UNTIL_PROCESS_ENDS } from '../../execution/work/transitions.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { awaitQueries } from '../../execution/own-client.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import type { WorkflowScope } from '../../telemetry/context.ts'
+import type { AttemptOptions } from '../jobs/attempt.ts'
+import { commitFenced, type FencedTransaction, TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import type { FenceForm } from '../jobs/lease.ts'
+import { correctRetention } from '../jobs/retention.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { recordingCalls } from '../jobs/receipts.ts'
+import { withShortLockWaits } from '../jobs/lock-waits.ts'
+import { WriteRetrier } from '../jobs/write-retrier.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
 import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
 import {

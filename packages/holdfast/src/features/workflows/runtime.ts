@@ -1,37 +1,29 @@
 /**
  * Gives the handlers of a running service access to its workflows, and connects them to the workers.
  */
-import { GroupCommit } from '../../execution/work/index.ts'
-import type { Wakeup } from '../../base/async/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import { type Executor, frameworkExecutor, type Transaction, whenVisible } from '../../db/index.ts'
-import {
-  type DeliveredEvent,
-  lazyObject,
-  type ServiceContext,
-  type ServiceHooks,
-} from '../../execution/context/index.ts'
-import {
-  canStart,
-  eventSourcesOf,
-  type Job,
-  type Rows,
-  type Workflow,
-  type WorkflowReference,
-} from '../../model/index.ts'
+import { GroupCommit } from '../../execution/work/group-commit.ts'
+import type { Wakeup } from '../../base/async/wakeup.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { Executor } from '../../db/connection.ts'
+import { frameworkExecutor } from '../../db/framework-schema.ts'
+import type { Transaction } from '../../db/database.ts'
+import { whenVisible } from '../../db/distribution.ts'
+import type { DeliveredEvent } from '../../execution/context/handler-hooks.ts'
+import { lazyObject } from '../../execution/context/lazy.ts'
+import type { ServiceContext, ServiceHooks } from '../../execution/context/service-context.ts'
+import { canStart } from '../../model/worker.ts'
+import { eventSourcesOf, type Workflow } from '../../model/workflows/workflow.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { Rows } from '../../model/executor.ts'
+import type { WorkflowReference } from '../../model/workflows/workflow-client.ts'
 import {
   captureContext,
   currentActor,
   currentContext,
   currentPrincipal,
-} from '../../telemetry/index.ts'
-import {
-  type JobRuntime,
-  jobRuntimeOf,
-  openReadStore,
-  placementOf,
-  type WithStore,
-} from '../jobs/index.ts'
+} from '../../telemetry/context.ts'
+import { type JobRuntime, jobRuntimeOf, openReadStore, placementOf } from '../jobs/runtime.ts'
+import type { WithStore } from '../jobs/store.ts'
 import { type RunAccess, storeEvent } from './client.ts'
 import { JournalCache } from './journal-cache.ts'
 import { SAVE_GROUP } from './store.ts'

@@ -1,8 +1,8 @@
 /**
  * The SQL with which the simulator cancels runs. It waits for them and retries them as it does jobs.
  */
-import { isHeldSql } from '../../db/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
+import { isHeldSql } from '../../db/bucket-fence.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { cancelSql, STEP_KEYS_SQL } from './tree.ts'
 
 /** Cancels the run of the workflow `$1` with the ID `$2` for the reason `$3`, unless it has passed its pivot. */

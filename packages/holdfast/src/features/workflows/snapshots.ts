@@ -1,28 +1,15 @@
 /**
  * Says what the statuses of a filter mean for runs, and turns their rows into snapshots.
  */
-import { toDate } from '../../base/world/index.ts'
-import { epochMs } from '../../db/index.ts'
-import { unqualifyId } from '../../execution/auth/index.ts'
-import {
-  type Job,
-  JOB_STATUSES,
-  WORKFLOW_JOB_PREFIX,
-  type WorkflowSnapshot,
-  type WorkflowStatus,
-} from '../../model/index.ts'
-import {
-  addParsed,
-  ENDED_AT_SQL,
-  IS_ERASED_SQL,
-  passReceiptsOn,
-  qualifiedIdSql,
-  readInput,
-  RECEIPTS_SQL,
-  STORED_STATUSES,
-  toOptionalDate,
-  type WorkKind,
-} from '../jobs/index.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import { unqualifyId } from '../../execution/auth/tenant-id.ts'
+import { type Job, WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { JOB_STATUSES } from '../../model/jobs/job-client.ts'
+import type { WorkflowSnapshot, WorkflowStatus } from '../../model/workflows/workflow-client.ts'
+import { addParsed, IS_ERASED_SQL, readInput, toOptionalDate } from '../jobs/snapshots.ts'
+import { ENDED_AT_SQL, qualifiedIdSql, STORED_STATUSES, type WorkKind } from '../jobs/selection.ts'
+import { passReceiptsOn, RECEIPTS_SQL } from '../jobs/receipts.ts'
 import { IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import { decodeResult } from './values.ts'

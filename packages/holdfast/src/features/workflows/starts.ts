@@ -12,10 +12,10 @@
  * `HOLDFAST_RELEASE` is new or not set, and only while another worker of the workflow is alive.
  */
 import { hash } from 'node:crypto'
-import type { Database } from '../../db/index.ts'
-import { ORPHAN_CUTOFF_SQL } from '../../execution/work/index.ts'
-import type { Workflow } from '../../model/index.ts'
-import { liveVersionSql } from '../jobs/index.ts'
+import type { Database } from '../../db/database.ts'
+import { ORPHAN_CUTOFF_SQL } from '../../execution/work/orphans.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { liveVersionSql } from '../jobs/live-workers.ts'
 
 /** A run at one moment. */
 export interface RunVersion {

@@ -5,10 +5,10 @@
  * `stored-journal.ts` converts the states to JSON. Times are milliseconds since the Unix epoch, by the
  * database's clock.
  */
-import type { Code } from '../../base/errors/index.ts'
-import type { AttemptRecord } from '../../execution/work/index.ts'
-import type { WorkflowFailure } from '../../model/index.ts'
-import type { StepKind } from '../../telemetry/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
+import type { WorkflowFailure } from '../../model/workflows/workflow-client.ts'
+import type { StepKind } from '../../telemetry/events.ts'
 import type { ReceivedRecord } from './received-values.ts'
 
 /** A `WorkflowFailure` whose `data` is the text from `encodeResult`. */

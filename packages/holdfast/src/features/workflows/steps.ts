@@ -6,20 +6,20 @@
  *   A2. A key depends on no position and on no ID that a restore can change.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { classifyError, Endings, FunctionRunner, unwrapError } from '../../execution/work/index.ts'
-import { type HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { devHooks } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import type { Schema } from '../../model/index.ts'
-import { toSchemaInput, validate } from '../../model/serialization/index.ts'
-import {
-  type CallFactory,
-  createPrepareContext,
-  HeldCalls,
-  withInternalOptions,
-} from '../../rpc/index.ts'
-import type { WorkflowScope } from '../../telemetry/index.ts'
-import { deriveKey } from '../jobs/index.ts'
+import { classifyError, unwrapError } from '../../execution/work/classify-error.ts'
+import { Endings } from '../../execution/work/endings.ts'
+import { FunctionRunner } from '../../execution/work/function-runner.ts'
+import { type HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import type { Schema } from '../../model/schema.ts'
+import { toSchemaInput, validate } from '../../model/serialization/validate.ts'
+import type { CallFactory } from '../../rpc/client/client.ts'
+import { createPrepareContext } from '../../rpc/server/prepare-context.ts'
+import { HeldCalls } from '../../rpc/client/held-calls.ts'
+import { withInternalOptions } from '../../rpc/client/internal-options.ts'
+import type { WorkflowScope } from '../../telemetry/context.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
 import type { RunProgress } from './progress.ts'

@@ -11,16 +11,14 @@
  *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
  */
 import { hash } from 'node:crypto'
-import { atMs, type Database, inMs, queryByIndex, type Statement } from '../../db/index.ts'
-import type { Lease } from '../../execution/work/index.ts'
-import type { Job } from '../../model/index.ts'
-import {
-  type FenceForm,
-  isFailureReason,
-  REJECTED_CODE,
-  updateGroupSql,
-  updateHeldSql,
-} from '../jobs/index.ts'
+import { atMs, inMs } from '../../db/sql-times.ts'
+import type { Database } from '../../db/database.ts'
+import { queryByIndex } from '../../db/planner-settings.ts'
+import type { Statement } from '../../db/connection.ts'
+import type { Lease } from '../../execution/work/kind.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { type FenceForm, updateGroupSql, updateHeldSql } from '../jobs/lease.ts'
+import { isFailureReason, REJECTED_CODE } from '../jobs/failures.ts'
 import type { Journal } from './journal.ts'
 import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'

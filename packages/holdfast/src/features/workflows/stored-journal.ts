@@ -4,7 +4,7 @@
  * In the JSON, a state follows from the fields that are present. That layout cannot change, because the previous minor
  * version reads and writes the same rows during an upgrade. Only this file and SQL statements know it.
  */
-import type { AttemptRecord } from '../../execution/work/index.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
 import { type Header, Journal } from './journal.ts'
 import {
   type Attempts,

@@ -1,8 +1,9 @@
 /**
  * Lets operators use the current name of a renamed workflow, whose runs are stored under its `storedName`.
  */
-import { type AdminOperations, type OperationCall, Parameters } from '../../host/index.ts'
-import type { Service } from '../../model/index.ts'
+import type { AdminOperations, OperationCall } from '../../host/operation.ts'
+import { Parameters } from '../../host/parameters.ts'
+import type { Service } from '../../model/service.ts'
 
 /** Replaces the stored name of a run's workflow with the name by which the service knows it. */
 export function withCurrentName<Run extends { readonly name: string }>(

@@ -1,7 +1,8 @@
 /**
  * The tables of workflows. A run itself is a row of `hf.job`.
  */
-import { BUCKET_COLUMN, type Migration } from '../../db/index.ts'
+import { BUCKET_COLUMN } from '../../db/tables/buckets.ts'
+import type { Migration } from '../../db/migrations/migration.ts'
 
 // This migration is released. A backslash continues a long line without changing its text.
 const INITIAL = `

@@ -1,9 +1,9 @@
 /**
  * Turns a journal into the timeline that the command line and the console show.
  */
-import type { AttemptRecord } from '../../execution/work/index.ts'
-import { withoutMarks } from '../../model/serialization/index.ts'
-import type { WaitReason } from '../jobs/index.ts'
+import type { AttemptRecord } from '../../execution/work/history.ts'
+import { withoutMarks } from '../../model/serialization/stored-json.ts'
+import type { WaitReason } from '../jobs/wait-reasons.ts'
 import type { WorkflowDetails } from './admin.ts'
 import type { StepChildren } from './child-summaries.ts'
 import { ON_COMPENSATED } from './journal.ts'

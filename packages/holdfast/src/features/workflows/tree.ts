@@ -11,10 +11,14 @@
  *
  * The alternative is that each pivot updates its ancestors. All payments of a batch would then wait for one row.
  */
-import { assert } from '../../base/errors/index.ts'
-import { CANCEL_SQL, CRASHES_PARKED } from '../../execution/work/index.ts'
-import { type Rows, WORKFLOW_JOB_PREFIX } from '../../model/index.ts'
-import { CHILD_STATE_SQL, CHILD_STATES, ERASE_SQL, eraseKeysSql, wakeSql } from '../jobs/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { CANCEL_SQL } from '../../execution/work/transitions.ts'
+import { CRASHES_PARKED } from '../../execution/work/crashes.ts'
+import type { Rows } from '../../model/executor.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from '../jobs/tables.ts'
+import { ERASE_SQL } from '../jobs/changes.ts'
+import { eraseKeysSql } from '../jobs/erase-keys.ts'
 import type { Journal } from './journal.ts'
 import type { PivotState } from './states.ts'
 

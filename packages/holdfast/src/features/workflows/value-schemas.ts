@@ -1,14 +1,11 @@
 /**
  * Finds the schema of each kind of value that a run stores, for `received-values.ts`.
  */
-import {
-  describeIssues,
-  type Job,
-  type Schema,
-  voidSchema,
-  type Workflow,
-} from '../../model/index.ts'
-import { readStoredJson, validate } from '../../model/serialization/index.ts'
+import { describeIssues, type Schema, voidSchema } from '../../model/schema.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { readStoredJson } from '../../model/serialization/stored-json.ts'
+import { validate } from '../../model/serialization/validate.ts'
 import type { StoredValue } from './received-values.ts'
 import type { Request } from './requests.ts'
 import { type Entry, savedOutputOf } from './states.ts'

@@ -5,11 +5,14 @@
  * stands for what JSON would change. That differs from `stored-json.ts`, because stored journals already use the tags.
  */
 import { types } from 'node:util'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { parseDateMs, toDate } from '../../base/world/index.ts'
-import { describeError, StoredValues } from '../../execution/background/index.ts'
-import { describeIssues, type Job, unchecked } from '../../model/index.ts'
-import { capture, isPlainObject, type SerializedWork } from '../../model/serialization/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { parseDateMs, toDate } from '../../base/world/timestamp.ts'
+import { describeError, StoredValues } from '../../execution/background/stored-values.ts'
+import { describeIssues } from '../../model/schema.ts'
+import type { Job } from '../../model/jobs/job.ts'
+import { unchecked } from '../../model/unchecked.ts'
+import { capture, type SerializedWork } from '../../model/serialization/serialize.ts'
+import { isPlainObject } from '../../model/serialization/shape.ts'
 
 const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()

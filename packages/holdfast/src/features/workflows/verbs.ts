@@ -4,51 +4,45 @@
  * A filter only finds candidates. Each run is then changed by the function that operators use, which checks the filter
  * again under the run's lock and decides whether the change is safe.
  */
-import { qualifyId, unqualifyId } from '../../execution/auth/index.ts'
+import { qualifyId, unqualifyId } from '../../execution/auth/tenant-id.ts'
+import { assertKnownOptions } from '../../model/options.ts'
+import type {
+  CancelWorkflowResult,
+  WorkflowFilter,
+  WorkflowReader,
+  WorkflowReference,
+  WorkflowSnapshot,
+  WorkflowWaiter,
+  WorkflowWriter,
+} from '../../model/workflows/workflow-client.ts'
+import type {
+  ChangeReport,
+  ListOptions,
+  RepairOptions,
+  TenantOption,
+  WorkPage,
+} from '../../model/jobs/work-filter.ts'
+import { type Job, WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import type { Workflow } from '../../model/workflows/workflow.ts'
+import { currentContext } from '../../telemetry/context.ts'
+import type { Bind, Selection } from '../jobs/selection.ts'
 import {
-  assertKnownOptions,
-  type CancelWorkflowResult,
-  type ChangeReport,
-  type Job,
-  type ListOptions,
-  type RepairOptions,
-  type TenantOption,
-  type Workflow,
-  WORKFLOW_JOB_PREFIX,
-  type WorkflowFilter,
-  type WorkflowReader,
-  type WorkflowReference,
-  type WorkflowSnapshot,
-  type WorkflowWaiter,
-  type WorkflowWriter,
-  type WorkPage,
-} from '../../model/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
-import {
-  type Bind,
   type Call,
-  ChangeTally,
   checkPage,
-  countRows,
-  deriveKey,
-  findAll,
   findDeclared,
-  findPage,
-  forTenant,
   listDeclarations,
-  listSchedules,
   readTenant,
-  type RowKey,
-  scheduleJob,
-  type Selection,
   splitAllowed,
   toChangeSelection,
   toSelection,
-  unscheduleJob,
-  type WaitContext,
-  waitFor,
-  type WithStore,
-} from '../jobs/index.ts'
+} from '../jobs/filter.ts'
+import { ChangeTally, type WithStore } from '../jobs/store.ts'
+import { countRows, findAll, findPage } from '../jobs/search.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { forTenant } from '../jobs/actor.ts'
+import { listSchedules } from '../jobs/schedule-list.ts'
+import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
+import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
 import {
   cancelSelectedRun,
   eraseEarlyEvents,

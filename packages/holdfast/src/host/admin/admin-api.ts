@@ -13,24 +13,18 @@
  *       take the connection pool away from its service.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { type Code, isHoldfastError } from '../../base/errors/index.ts'
-import {
-  type AdminToken,
-  databasesOf,
-  type Feature,
-  type ServiceHost,
-  serviceContextOf,
-} from '../index.ts'
-import type { System } from '../../model/index.ts'
-import type { TelemetryListener } from '../../telemetry/index.ts'
-import {
-  type IncomingRequest,
-  sleep,
-  utf8,
-  uuid,
-  type WireResponse,
-  type World,
-} from '../../base/world/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { AdminToken } from '../config/admin-config.ts'
+import { databasesOf, serviceContextOf, type ServiceHost } from '../host.ts'
+import type { Feature } from '../feature.ts'
+import type { System } from '../../model/system.ts'
+import type { TelemetryListener } from '../../telemetry/events.ts'
+import type { IncomingRequest, WireResponse } from '../../base/world/network.ts'
+import { sleep } from '../../base/world/wait.ts'
+import { utf8 } from '../../base/world/node.ts'
+import { uuid } from '../../base/world/random.ts'
+import type { World } from '../../base/world/world.ts'
 import { Parameters } from '../parameters.ts'
 import { type Batches, Recorder } from './recorder.ts'
 import {

@@ -2,8 +2,8 @@
  * The operator actions on dead letters and orphaned events. A read-only token receives no payloads,
  * keys or accounts.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Database } from '../../db/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../../db/database.ts'
 import {
   countDeadLetters,
   type DeadLetter,
@@ -13,26 +13,28 @@ import {
   type Decision,
   type DecisionRecord,
   type FailureCause,
-  findOrphanedEvents,
   getDeadLetterDetails,
   listDeadLetterCauses,
   listDeadLetters,
   listDecisions,
   listRetryCauses,
-  type OrphanedEvents,
   previewDeadLetters,
-  purgeAuditStatement,
-  purgeOrphanedEvents,
   redrive,
   skip,
-} from '../../events/index.ts'
+} from '../../events/dead-letters/dead-letters.ts'
+import {
+  findOrphanedEvents,
+  type OrphanedEvents,
+  purgeAuditStatement,
+  purgeOrphanedEvents,
+} from '../../events/dead-letters/orphaned.ts'
 import {
   type ActiveSubscription,
   declaredRoutes,
   readSubscriptions,
   retireSubscriptions,
   subtractRoutes,
-} from '../../execution/outbox/index.ts'
+} from '../../execution/outbox/subscriptions.ts'
 import {
   type AdminOperations,
   change,

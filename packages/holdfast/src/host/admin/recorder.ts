@@ -8,16 +8,11 @@
  *   R3. A slice of counts ends when it is read or when its minute ends. Without a reader, the
  *       buffer therefore covers six hours.
  */
-import type { Objective } from '../../model/index.ts'
-import type {
-  FinishedSpan,
-  LogListener,
-  LogRecord,
-  SpanListener,
-  TelemetryEvent,
-  TelemetryListener,
-} from '../../telemetry/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import type { Objective } from '../../model/objective.ts'
+import type { FinishedSpan, SpanListener } from '../../telemetry/span.ts'
+import type { LogListener, LogRecord } from '../../telemetry/log.ts'
+import type { TelemetryEvent, TelemetryListener } from '../../telemetry/events.ts'
+import type { Clock } from '../../base/world/world.ts'
 import { type Batch, RingBuffer } from './ring-buffer.ts'
 import { countEvent, type Tally } from './tally.ts'
 

@@ -8,9 +8,12 @@
  *       includes the name of the token, if there is one.
  *   O4. An operation of a feature runs only if the service has the feature's tables.
  */
-import { assert, escapeText, HoldfastError } from '../../base/errors/index.ts'
-import { uuid } from '../../base/world/index.ts'
-import { type AuditEntry, listInstalledFeatures, type Operator, readAudit } from '../../db/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { uuid } from '../../base/world/random.ts'
+import { type AuditEntry, type Operator, readAudit } from '../../db/audit.ts'
+import { listInstalledFeatures } from '../../db/migrations/framework-migrations.ts'
 import type { AdminToken } from '../config/admin-config.ts'
 import type { Feature } from '../feature.ts'
 import { DEAD_LETTER_OPERATIONS, type DeadLetterResults } from './dead-letter-operations.ts'

@@ -5,11 +5,12 @@
  * `public>orders.place` for a public route, `orders` for all requests that a service serves, and
  * `slo orders.place:availability` for an objective.
  */
-import { classifyRequest, judgeEvent } from '../metrics/index.ts'
-import type { Objective } from '../../model/index.ts'
-import { isOverrideText } from '../../policy/index.ts'
-import { ANONYMOUS } from '../../rpc/index.ts'
-import type { TelemetryEvent } from '../../telemetry/index.ts'
+import { classifyRequest } from '../metrics/request-outcome.ts'
+import { judgeEvent } from '../metrics/objective-events.ts'
+import type { Objective } from '../../model/objective.ts'
+import { isOverrideText } from '../../policy/overrides.ts'
+import { ANONYMOUS } from '../../rpc/protocol/headers.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
 
 /**
  * The counters of one series: `count`, `errors`, `unknown`, `retries`, `held`, `dead`, `code:<error code>`,

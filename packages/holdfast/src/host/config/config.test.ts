@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { contract, external, service, sql, system } from '../../model/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { contract } from '../../model/contract.ts'
+import { external, system } from '../../model/system.ts'
+import { service } from '../../model/service.ts'
+import { sql } from '../../model/executor.ts'
 import { readConfig, toEnvName } from './config.ts'
 
 const orders = service(contract('orders', {}), sql({ migrations: new URL('file:///nowhere/') }), {

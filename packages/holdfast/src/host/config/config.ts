@@ -7,18 +7,18 @@
  * Invariants:
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
-import type { AccessMode, Credentials, PublicOptions, Role } from '../../execution/context/index.ts'
+import type {
+  AccessMode,
+  Credentials,
+  PublicOptions,
+} from '../../execution/context/service-context.ts'
+import type { Role } from '../../execution/context/role.ts'
 import { describeEtcdProblem, type EtcdOptions } from './etcd-config.ts'
-import {
-  DEADLINE_MS_DEFAULT,
-  DEADLINE_MS_MAX,
-  hasOutsideCallers,
-  isForeign,
-  isThirdParty,
-  type System,
-} from '../../model/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { parseAddressRange } from '../../policy/index.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/limits.ts'
+import { hasOutsideCallers, type System } from '../../model/system.ts'
+import { isForeign, isThirdParty } from '../../model/foreign-service.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { parseAddressRange } from '../../policy/client-address.ts'
 import { type AdminConfig, readAdminConfig } from './admin-config.ts'
 import { readCredentials } from './credentials-config.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'

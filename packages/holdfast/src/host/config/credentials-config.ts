@@ -2,7 +2,8 @@
  * Reads the credentials of an external service from environment variables. No problem that it
  * reports contains a value.
  */
-import type { Environment, ExternalCredentials } from '../../model/index.ts'
+import type { Environment } from '../../model/dependency.ts'
+import type { ExternalCredentials } from '../../model/external-credentials.ts'
 
 const HEADER =
   /^(?!holdfast-|content-|host|connection|idempotency-key|trace)([\w-]+):\s*([\t\x20-\x7e]+)$/i

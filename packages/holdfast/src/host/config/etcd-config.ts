@@ -1,7 +1,7 @@
 /**
  * The options for etcd, and their validation.
  */
-import { describeUnknownOption } from '../../model/index.ts'
+import { describeUnknownOption } from '../../model/options.ts'
 
 /** The location of an etcd cluster that grants the leases of leaders. */
 export interface EtcdOptions {

@@ -1,7 +1,7 @@
 /**
  * Reads the URLs of read replicas from the environment.
  */
-import type { Environment } from '../../model/index.ts'
+import type { Environment } from '../../model/dependency.ts'
 
 /** Where the replicas are. Each variable lists URLs, separated by commas. */
 export interface ReplicaConfig {

@@ -1,8 +1,8 @@
 /**
  * Reads `HOLDFAST_ROLE`.
  */
-import type { Role } from '../../execution/context/index.ts'
-import type { Service } from '../../model/index.ts'
+import type { Role } from '../../execution/context/role.ts'
+import type { Service } from '../../model/service.ts'
 
 const JOBS_PREFIX = 'jobs:'
 

@@ -4,14 +4,13 @@
  * Invariants:
  *   S1. An incomplete or contradictory set of variables is an error. It never results in plain text.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import {
   describeInvalidIdentities,
   hasServicePlaceholder,
   type IdentityOptions,
-  isInRanges,
-  parseAddressRange,
-} from '../../policy/index.ts'
+} from '../../policy/service-identity.ts'
+import { isInRanges, parseAddressRange } from '../../policy/client-address.ts'
 
 /** The headers in which a sidecar can report the caller's identity. */
 export type MeshHeader = 'x-forwarded-client-cert' | 'l5d-client-id'

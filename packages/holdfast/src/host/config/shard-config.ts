@@ -1,7 +1,8 @@
 /**
  * Reads the shards of the sharded services from the environment.
  */
-import { findShardNamesProblem, type Service } from '../../model/index.ts'
+import { findShardNamesProblem } from '../../model/sharding/sharding.ts'
+import type { Service } from '../../model/service.ts'
 
 /** One shard of a service. The first is the service's own database, and has no `url` here. */
 export interface ShardConfig {

@@ -3,7 +3,7 @@
  *
  * Invariant G1: a value that could not be measured is left out. Reporting 0 would look healthy.
  */
-import type { System } from '../../model/index.ts'
+import type { System } from '../../model/system.ts'
 import type { GaugeKey, Labels } from './definitions.ts'
 import { declaredLeases, leaseLabel } from './series.ts'
 import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'

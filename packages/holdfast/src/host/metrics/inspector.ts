@@ -6,12 +6,16 @@
  *   N2. At most one measurement runs at a time. Its result is reused for at least one second, and
  *       for longer if it was slow, so that frequent scrapes cannot overload the database.
  */
-import type { PoolUsage } from '../../db/index.ts'
-import { edgeOperations, type Objective, type Service, type System } from '../../model/index.ts'
-import type { BreakerCounts, Server } from '../../rpc/index.ts'
-import type { TelemetryEvent, TelemetryListener } from '../../telemetry/index.ts'
-import type { World } from '../../base/world/index.ts'
-import type { ReplicaRouter } from '../../execution/context/index.ts'
+import type { PoolUsage } from '../../db/connection.ts'
+import { edgeOperations } from '../../model/edge.ts'
+import type { Objective } from '../../model/objective.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { BreakerCounts } from '../../rpc/client/breaker-registry.ts'
+import type { Server } from '../../rpc/server/server.ts'
+import type { TelemetryEvent, TelemetryListener } from '../../telemetry/events.ts'
+import type { World } from '../../base/world/world.ts'
+import type { ReplicaRouter } from '../../execution/context/replicas.ts'
 import { judgeEvent, objectivesCountedBy } from './objective-events.ts'
 import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'
 

@@ -7,16 +7,16 @@
  *       reaches `COUNT_MAX` is therefore a lower bound.
  *   M2. Only declared edges and events are reported, and all of them are, even without rows.
  */
-import { type Database, isOwnedSql, RANK_SQL, queryWithRelaySettings } from '../../db/index.ts'
-import type { Rows, Service, System } from '../../model/index.ts'
-import {
-  heldParams,
-  heldSql,
-  IS_DELAYED,
-  IS_RECENT,
-  partitionsOf,
-  watermarksOf,
-} from '../../execution/outbox/index.ts'
+import type { Database } from '../../db/database.ts'
+import { isOwnedSql } from '../../db/bucket-fence.ts'
+import { RANK_SQL } from '../../db/tables/work.ts'
+import { queryWithRelaySettings } from '../../db/planner-settings.ts'
+import type { Rows } from '../../model/executor.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import { heldParams, heldSql, IS_DELAYED, IS_RECENT } from '../../execution/outbox/scan-bounds.ts'
+import { partitionsOf } from '../../execution/outbox/partition.ts'
+import { watermarksOf } from '../../execution/outbox/low-watermark.ts'
 import { objectivesCountedBy } from './objective-events.ts'
 import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
 

@@ -7,8 +7,9 @@
  *   O2. A request that is rejected through its caller's fault is neither, so that a caller can
  *       neither use up an error budget nor hide an outage.
  */
-import type { Objective, System } from '../../model/index.ts'
-import type { TelemetryEvent } from '../../telemetry/index.ts'
+import type { Objective } from '../../model/objective.ts'
+import type { System } from '../../model/system.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
 import { classifyRequest, serviceTimeMs } from './request-outcome.ts'
 
 /** Lists the objectives for which `service` has events: its own, and those of its subscribers. */

@@ -5,10 +5,11 @@
  * is therefore counted once. An event about something that this release does not declare, such as
  * an edge of a newer release, has no series and is not counted.
  */
-import { unreachable } from '../../base/errors/index.ts'
-import { isOverrideText } from '../../policy/index.ts'
-import type { Service, System } from '../../model/index.ts'
-import type { TelemetryEvent, TelemetryListener } from '../../telemetry/index.ts'
+import { unreachable } from '../../base/errors/assert.ts'
+import { isOverrideText } from '../../policy/overrides.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { TelemetryEvent, TelemetryListener } from '../../telemetry/events.ts'
 import { judgeEvent, objectivesCountedBy } from './objective-events.ts'
 import { classifyRequest } from './request-outcome.ts'
 import {

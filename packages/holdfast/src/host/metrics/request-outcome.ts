@@ -1,7 +1,7 @@
 /**
  * Classifies a response by whose fault it is, for the request metrics and for objectives.
  */
-import type { TelemetryEvent } from '../../telemetry/index.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
 
 /**
  * - `ok` and `refused`: a result, or a declared business error.

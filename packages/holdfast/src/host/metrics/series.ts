@@ -6,7 +6,9 @@
  *       therefore sees the first error.
  *   S2. Nothing else creates a series, so no request can add one.
  */
-import { edgeOperations, type Service, type System } from '../../model/index.ts'
+import { edgeOperations } from '../../model/edge.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
 import type { CounterKey, HistogramKey, Labels } from './definitions.ts'
 import { objectivesCountedBy } from './objective-events.ts'
 import { REQUEST_OUTCOMES } from './request-outcome.ts'

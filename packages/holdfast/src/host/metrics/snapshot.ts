@@ -2,16 +2,14 @@
  * The state of one instance of a service at one moment, as plain JSON. The metrics and the console
  * both read it.
  */
-import type { PoolUsage } from '../../db/index.ts'
-import type { QueueCounts } from '../../execution/work/index.ts'
-import type {
-  ProjectionStatus,
-  ReconciliationStatus,
-  ReplicaSnapshot,
-  ShardRate,
-} from '../../model/index.ts'
-import type { BreakerCounts } from '../../rpc/index.ts'
-import type { OperatorOverride } from '../../policy/index.ts'
+import type { PoolUsage } from '../../db/connection.ts'
+import type { QueueCounts } from '../../execution/work/measure.ts'
+import type { ProjectionStatus } from '../../model/event-sourcing/projection-status.ts'
+import type { ReconciliationStatus } from '../../model/reconciliation/reconciliation-status.ts'
+import type { ReplicaSnapshot } from '../../model/replicas/replica-snapshot.ts'
+import type { ShardRate } from '../../model/sharding/shard-rate.ts'
+import type { BreakerCounts } from '../../rpc/client/breaker-registry.ts'
+import type { OperatorOverride } from '../../policy/overrides.ts'
 
 /** What `ServiceHost.inspect` returns. */
 export interface ServiceSnapshot {

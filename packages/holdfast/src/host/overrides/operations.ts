@@ -1,17 +1,14 @@
 /**
  * The operator actions that set, clear and list overrides.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
+import { auditStatement, type Operator } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import type { Executor, Statement } from '../../db/connection.ts'
+import { clientKey, parseAddressRange } from '../../policy/client-address.ts'
 import {
-  auditStatement,
-  type Database,
-  type Executor,
-  type Operator,
-  type Statement,
-} from '../../db/index.ts'
-import {
-  clientKey,
   describeLimits,
   describeSelector,
   type OperatorOverride,
@@ -19,9 +16,8 @@ import {
   type OverrideLimits,
   type OverridePart,
   type OverrideSelector,
-  parseAddressRange,
   partOf,
-} from '../../policy/index.ts'
+} from '../../policy/overrides.ts'
 import type { Feature } from '../feature.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
 import { Parameters } from '../parameters.ts'

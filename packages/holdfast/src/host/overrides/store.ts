@@ -10,9 +10,16 @@
  * Source: the last-writer-wins register (Shapiro et al., "A comprehensive study of Convergent and
  * Commutative Replicated Data Types", 2011).
  */
-import { assert } from '../../base/errors/index.ts'
-import { AUDIT_RETENTION, type Database, type Statement } from '../../db/index.ts'
-import { type OperatorOverride, OVERRIDE_PARTS, overrideKey, partOf } from '../../policy/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { AUDIT_RETENTION } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import type { Statement } from '../../db/connection.ts'
+import {
+  type OperatorOverride,
+  OVERRIDE_PARTS,
+  overrideKey,
+  partOf,
+} from '../../policy/overrides.ts'
 
 /** The end of a pause that lasts until it is cleared. JSON has no infinity, so it is in the year 9999. */
 export const NO_EXPIRY_MS = 253_370_764_800_000

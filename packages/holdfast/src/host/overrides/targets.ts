@@ -1,15 +1,12 @@
 /**
  * Lists what an operator can override in a service, and what the declarations allow for each.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import {
-  type EdgeOperation,
-  edgeOperations,
-  findExposedCommands,
-  type Service,
-  type System,
-} from '../../model/index.ts'
-import type { OverrideLimits } from '../../policy/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type EdgeOperation, edgeOperations } from '../../model/edge.ts'
+import { findExposedCommands } from '../../model/exposed-commands.ts'
+import type { Service } from '../../model/service.ts'
+import type { System } from '../../model/system.ts'
+import type { OverrideLimits } from '../../policy/overrides.ts'
 
 /** Something that can be overridden. */
 export interface OverrideTarget {

@@ -4,8 +4,9 @@
  * The watcher is idle nearly always, so it shares the probe of `idle-backoff.ts` and needs no
  * statement of its own. If a database cannot be read, what it had last still applies.
  */
-import { BackgroundLoop, type BackgroundWorker } from '../../execution/background/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import { BackgroundLoop } from '../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../execution/background/background-worker.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import {
   ActiveOverride,
   describeLimits,
@@ -13,8 +14,8 @@ import {
   type OperatorOverride,
   type OperatorOverrides,
   overrideKey,
-} from '../../policy/index.ts'
-import { createLogger } from '../../telemetry/index.ts'
+} from '../../policy/overrides.ts'
+import { createLogger } from '../../telemetry/logger.ts'
 import {
   appendStatement,
   FINGERPRINT_SQL,

@@ -1,7 +1,7 @@
 /**
  * The `jobs` object of a handler's context, which enqueues, reads and cancels jobs.
  */
-import type { Delay } from '../../base/time/index.ts'
+import type { Delay } from '../../base/time/delay.ts'
 import type { KeyRate } from '../work-queue.ts'
 import type { TimingOptions } from '../schedules/timing.ts'
 import type {

@@ -2,7 +2,7 @@
  * What the function of a job receives and returns.
  */
 import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 import type { Contract } from '../contract.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { PrincipalContext } from '../principal.ts'

@@ -1,7 +1,7 @@
 /**
  * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0088).
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 import { checkVersions, type Contract, type Upcasters } from '../contract.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'

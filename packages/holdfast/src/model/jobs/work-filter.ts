@@ -1,7 +1,7 @@
 /**
  * How `jobs` and `workflows` select what they read or change, and what they return (ADR 0122).
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 
 /** A value in which any object may lack fields, and any array may lack items. */
 export type PartOf<Value> = Value extends Date

@@ -4,7 +4,7 @@
  * A round has the phases of a handler, so S1 in `handler.ts` applies. The declaration lists all
  * that a round can affect, and what protects each effect from a leader that has been replaced.
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import type { Contract } from '../contract.ts'
 import { type Edge, type EdgeOperation, edgeOperations } from '../edge.ts'
 import {

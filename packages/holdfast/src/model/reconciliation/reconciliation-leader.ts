@@ -1,7 +1,7 @@
 /**
  * Turns a reconciliation into the leader that runs it.
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 import { type Leader, leader } from '../leaders/leader.ts'
 import { listOperations, type Reconciliation } from './reconciliation.ts'
 

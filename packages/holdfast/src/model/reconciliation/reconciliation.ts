@@ -4,7 +4,7 @@
  * It reads and repairs only through edges, so it cannot bypass an owner's rules. It runs as a leader
  * of the service that declares it (ADR 0059).
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import type { CallerInput, Command } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import { assertKnownOptions, invalidDeclaration } from '../options.ts'

@@ -2,7 +2,7 @@
  * The two ways in which a reconciliation reads an owner's records: a records query, which a Holdfast
  * service declares, and any other query that lists records page by page.
  */
-import { parseTimestamp } from '../../base/world/index.ts'
+import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { type CallerInput, type CallerOutput, type Query, query } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import { assertKnownOptions, invalidDeclaration } from '../options.ts'

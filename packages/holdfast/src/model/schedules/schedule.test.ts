@@ -3,7 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, job, schedule, type ScheduleOptions, service, sql } from '../index.ts'
+import { contract } from '../contract.ts'
+import { job } from '../jobs/job.ts'
+import { schedule, type ScheduleOptions } from './schedule.ts'
+import { service } from '../service.ts'
+import { sql } from '../executor.ts'
 
 const cron = '0 0 * * *'
 const INVALID: readonly (readonly [object, RegExp])[] = [

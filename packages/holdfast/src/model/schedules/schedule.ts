@@ -1,7 +1,7 @@
 /**
  * A schedule runs a handler, enqueues a job or starts a workflow, by a cron expression or at an interval.
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import type { Contract } from '../contract.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import {

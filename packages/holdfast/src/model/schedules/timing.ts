@@ -3,7 +3,9 @@
  *
  * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow.
  */
-import { CronSlots, type Duration, IntervalSlots, type Slots } from '../../base/time/index.ts'
+import { CronSlots } from '../../base/time/cron.ts'
+import type { Duration } from '../../base/time/duration.ts'
+import { IntervalSlots, type Slots } from '../../base/time/slots.ts'
 import { assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 
 /** When a schedule is due, and what happens to the slots that it misses. It needs either `cron` or `every`. */

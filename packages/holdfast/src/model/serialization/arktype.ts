@@ -4,7 +4,7 @@
  * ArkType keeps undeclared keys by default and does not record an explicit `'+': 'ignore'`. Only an
  * index signature therefore counts as declaring other keys.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import {
   ANY,
   DATE,

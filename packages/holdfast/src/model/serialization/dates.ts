@@ -1,7 +1,7 @@
 /**
  * Turns timestamps in received JSON back into `Date` objects, where the schema expects a `Date`.
  */
-import { parseTimestamp } from '../../base/world/index.ts'
+import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { ShapeCache } from './shape-cache.ts'
 import {
   type ArrayShape,

@@ -5,7 +5,7 @@
  * Defaults are read from the schema's definition, because a transform can hide them in the parsed result.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import { clone, restoreDates } from './dates.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { defaultOf, shapeOf } from './shape-of-schema.ts'

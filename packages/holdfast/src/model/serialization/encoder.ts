@@ -6,8 +6,8 @@
  * therefore hold anything.
  */
 import { isDeepStrictEqual, types } from 'node:util'
-import type { Issue } from '../index.ts'
-import { parseTimestamp } from '../../base/world/index.ts'
+import type { Issue } from '../schema.ts'
+import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { DEPTH_MAX } from './json.ts'
 import { clone, restoreDates } from './dates.ts'
 import { toPlainData } from './plain-data.ts'

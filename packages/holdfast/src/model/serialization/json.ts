@@ -9,7 +9,7 @@
  *
  * Source: RFC 8259. The canonical form sorts keys by code unit, as RFC 8785 does.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 /**
  * The maximum nesting depth. It exceeds that of realistic documents and is too small to overflow a

@@ -5,8 +5,8 @@
  * `Stored` states the same rule for the compiler.
  */
 import { types } from 'node:util'
-import { isError } from '../../base/errors/index.ts'
-import { toDate } from '../../base/world/index.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { toDate } from '../../base/world/timestamp.ts'
 import { isPlainObject } from './shape.ts'
 
 /** Too few levels to overflow the stack of Node.js or of PostgreSQL's JSON parser. */

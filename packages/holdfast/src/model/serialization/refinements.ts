@@ -6,7 +6,7 @@
  *
  * Ignoring the issues of refinements would not do, because a library returns no value once it has found an issue.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import { isZod3 } from './zod3.ts'
 
 /** A node of a schema, or its definition. Each library has other properties. */

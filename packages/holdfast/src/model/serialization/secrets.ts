@@ -8,7 +8,7 @@
  *   S1. If the schema's fields are known, only their names count. A client therefore cannot make an
  *       ordinary command slow by adding a field.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import { childrenOf } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { ANY, isPlainObject } from './shape.ts'

@@ -17,8 +17,8 @@
  * Rejected alternatives: ADR 0030.
  */
 import { isDeepStrictEqual, types } from 'node:util'
-import { isError } from '../../base/errors/index.ts'
-import type { Issue, Schema } from '../index.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Issue, Schema } from '../schema.ts'
 import { fillDefaults } from './defaults.ts'
 import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'

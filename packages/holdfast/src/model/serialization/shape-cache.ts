@@ -10,7 +10,7 @@
  *   K1. At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one position,
  *       each once.
  */
-import type { Issue } from '../index.ts'
+import type { Issue } from '../schema.ts'
 import type { Shape } from './shape.ts'
 
 /** A schema that creates new nodes as it recurses never hits the cache, so it needs a limit. */

@@ -1,7 +1,7 @@
 /**
  * Finds the shape of a schema, whichever supported library it comes from.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import { arktypeShape } from './arktype.ts'
 import { ANY, type Default, type Shape } from './shape.ts'
 import { valibotDefault, valibotShape } from './valibot.ts'

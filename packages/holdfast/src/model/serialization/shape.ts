@@ -6,7 +6,7 @@
  * library's own definitions. A shape never decides whether a value is valid: the schema does.
  */
 import { types } from 'node:util'
-import type { Schema, SchemaResult } from '../index.ts'
+import type { Schema, SchemaResult } from '../schema.ts'
 
 /** A shape that is read on first use, so that schemas can be recursive. */
 export interface LazyShape {

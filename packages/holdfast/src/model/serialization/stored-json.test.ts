@@ -6,9 +6,10 @@ import fc from 'fast-check'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
-import { toDate } from '../../base/world/index.ts'
-import { jobValues } from '../../features/jobs/index.ts'
-import { type Schema, unchecked } from '../index.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { jobValues } from '../../features/jobs/values.ts'
+import type { Schema } from '../schema.ts'
+import { unchecked } from '../unchecked.ts'
 
 const UNTYPED = unchecked()
 const at = toDate(5)

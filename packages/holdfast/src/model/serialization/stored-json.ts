@@ -16,8 +16,8 @@
  * ASP.NET AJAX marked its dates with a redundant escape too. Rejected alternatives: ADR 0110.
  */
 import { types } from 'node:util'
-import { assert } from '../../base/errors/index.ts'
-import { parseTimestamp, toDate } from '../../base/world/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { parseTimestamp, toDate } from '../../base/world/timestamp.ts'
 
 /** The mark of a timestamp that a schema declares as a date is its `T`. Any other is the last character. */
 const DECLARED_DATE = escapeCharacter('T')

@@ -8,9 +8,9 @@
  *   T2. The result is JSON, and a date is a timestamp. A request therefore has the same fingerprint
  *       whether its input was sent as text or as JSON.
  */
-import { isHoldfastError } from '../../base/errors/index.ts'
-import type { Schema } from '../index.ts'
-import { parseTimestamp } from '../../base/world/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Schema } from '../schema.ts'
+import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { restoreDates } from './dates.ts'
 import { parseJson } from './json.ts'
 import { shapeOf } from './shape-of-schema.ts'

@@ -1,7 +1,7 @@
 /**
  * Reads the shape of a Valibot schema from its public properties.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import {
   ANY,
   anyShape,

@@ -8,8 +8,8 @@
  *       because its message may contain sensitive data.
  *   V3. A value reaches its schema only if that has a bounded cost (`validation-cost.ts`).
  */
-import { isError } from '../../base/errors/index.ts'
-import type { Issue, Schema, SchemaResult } from '../index.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Issue, Schema, SchemaResult } from '../schema.ts'
 import { restoreDates } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'

@@ -4,7 +4,7 @@ import { type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
-import { describeIssues, type Schema } from '../index.ts'
+import { describeIssues, type Schema } from '../schema.ts'
 import { decodeTextFields } from './text-fields.ts'
 import { publicIssues, validate } from './validate.ts'
 

@@ -14,7 +14,7 @@
  *
  * Rejected alternatives: ADR 0082.
  */
-import type { Issue } from '../index.ts'
+import type { Issue } from '../schema.ts'
 import { clone, restoreDates } from './dates.ts'
 import { DEPTH_MAX } from './json.ts'
 import { TooComplexError } from './shape-cache.ts'

@@ -2,7 +2,7 @@
  * Reads the shape of a Zod 4 or Zod Mini schema from `_zod.def`, which Zod documents for library
  * authors.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import {
   ANY,
   anyShape,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod/v3'
-import { toDate } from '../../base/world/index.ts'
+import { toDate } from '../../base/world/timestamp.ts'
 import { captureForKey, jsonOf, serialize } from './serialize.ts'
 import { validate } from './validate.ts'
 

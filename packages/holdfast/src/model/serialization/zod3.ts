@@ -1,7 +1,7 @@
 /**
  * Reads the shape of a Zod 3 schema from `_def`. Zod 3 implements Standard Schema from version 3.24.
  */
-import type { Schema } from '../index.ts'
+import type { Schema } from '../schema.ts'
 import {
   ANY,
   DATE,

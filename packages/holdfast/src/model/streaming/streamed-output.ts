@@ -2,7 +2,7 @@
  * The outputs that are not one JSON document: downloads (docs/build/files.md) and
  * server-sent events (docs/build/live-updates.md).
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import type { JobReference, JobSnapshot } from '../jobs/job-client.ts'
 import { assertKnownOptions, invalidDeclaration } from '../options.ts'
 import { type InputOf, type Schema, voidSchema } from '../schema.ts'

@@ -1,7 +1,7 @@
 /**
  * Declares a command that receives files (docs/build/files.md).
  */
-import { type Duration, durationMs } from '../../base/time/index.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
 import { describeUnknownOption } from '../options.ts'
 
 /** The limits of a route that accepts `multipart/form-data`, or one file as its whole body. */

@@ -2,7 +2,8 @@
  * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
  */
 import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
-import type { Delay, Duration } from '../../base/time/index.ts'
+import type { Delay } from '../../base/time/delay.ts'
+import type { Duration } from '../../base/time/duration.ts'
 import type { CallerInput, CallerOutput, Contract } from '../contract.ts'
 import type { EdgeOperation } from '../edge.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'

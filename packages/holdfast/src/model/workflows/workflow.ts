@@ -4,7 +4,7 @@
  * Compensation is from Garcia-Molina and Salem, "Sagas" (SIGMOD 1987). The pivot is from Richardson,
  * "Microservices Patterns" (2018).
  */
-import type { Duration } from '../../base/time/index.ts'
+import type { Duration } from '../../base/time/duration.ts'
 import {
   checkVersions,
   type Contract,

@@ -11,8 +11,9 @@
  *       failed within the breaker's window.
  *   A3. Only the `ACCOUNTS_MAX` accounts that failed last have a breaker.
  */
-import { BREAKER_WINDOW_MS, type BreakerPolicy } from '../../model/index.ts'
-import { type BreakerListener, CircuitBreaker } from '../../policy/index.ts'
+import { BREAKER_WINDOW_MS } from '../../model/limits.ts'
+import type { BreakerPolicy } from '../../model/policy.ts'
+import { type BreakerListener, CircuitBreaker } from '../../policy/circuit-breaker.ts'
 
 const FAILING_ACCOUNTS_MIN = 3
 const ACCOUNTS_MAX = 16

@@ -8,9 +8,12 @@
  *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
  *       against the upstream.
  */
-import { NO_ENDPOINT } from '../../execution/work/index.ts'
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
-import { type Bulkhead, type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
+import { NO_ENDPOINT } from '../../execution/work/classify-error.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Bulkhead } from '../../policy/bulkhead.ts'
+import type { Endpoint } from '../../policy/balancer.ts'
+import { OUTCOME_TRAITS } from '../../policy/outcome-class.ts'
 import {
   type EdgeRuntime,
   classifyResult,

@@ -12,17 +12,18 @@
  *       outer caller would be useless, the failure has the retry hint `never`.
  *   A4. Canceling a call ends it immediately, even during backoff.
  */
-import { assert, type RetryHint } from '../../base/errors/index.ts'
-import { firstAttemptLimitMs } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import type { RetryHint } from '../../base/errors/error.ts'
+import { firstAttemptLimitMs } from '../../model/policy.ts'
 import {
   AttemptScheduler,
   type AttemptsPolicy,
   type AttemptStep as Decision,
   attemptTimeoutMs,
-  lowestLimit,
-  OUTCOME_TRAITS,
-} from '../../policy/index.ts'
-import type { AbortListener } from '../../base/world/index.ts'
+} from '../../policy/attempts.ts'
+import { lowestLimit } from '../../policy/overrides.ts'
+import { OUTCOME_TRAITS } from '../../policy/outcome-class.ts'
+import type { AbortListener } from '../../base/world/network.ts'
 import {
   type EdgeRuntime,
   classifyResult,

@@ -18,8 +18,8 @@
  *   T4. Refused and broken connections, and timeouts under the system's own deadlines, are not
  *       reclassified.
  */
-import type { Code } from '../../base/errors/index.ts'
-import type { OutcomeClass } from '../../policy/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { OutcomeClass } from '../../policy/outcome-class.ts'
 import type { EdgeRuntime, CallFailure, CallContext, Interceptor } from './types.ts'
 import { isInputFault } from '../protocol/input-fault.ts'
 

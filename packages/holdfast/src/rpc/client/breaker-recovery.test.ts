@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { WireHandler } from '../../base/world/index.ts'
-import { edge } from '../../model/index.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import { edge } from '../../model/edge.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { payments } from '../../../../../test/support/payments.ts'
 import {

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge, type Outcome } from '../../model/index.ts'
+import { edge } from '../../model/edge.ts'
+import type { Outcome } from '../../model/outcome.ts'
 import { payments } from '../../../../../test/support/payments.ts'
 import { json, problem, startScripted } from '../../../../../test/support/scripted-server.ts'
 import { BreakerRegistry } from './breaker-registry.ts'

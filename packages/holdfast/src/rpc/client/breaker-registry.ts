@@ -11,8 +11,8 @@
  *   R2. There are at most `BREAKER_KEYS_MAX` breakers. The least recently used one is evicted, and
  *       starts closed if its key is used again.
  */
-import type { BreakerPolicy } from '../../model/index.ts'
-import { type BreakerListener, CircuitBreaker } from '../../policy/index.ts'
+import type { BreakerPolicy } from '../../model/policy.ts'
+import { type BreakerListener, CircuitBreaker } from '../../policy/circuit-breaker.ts'
 import { AccountBreakers } from './account-breakers.ts'
 
 /**

@@ -23,10 +23,10 @@
  * response depends on, such as the tenant whose credentials the call carries.
  */
 import { types } from 'node:util'
-import { toDate } from '../../base/world/index.ts'
-import { assert, unreachable } from '../../base/errors/index.ts'
-import { deepFreeze } from '../../model/index.ts'
-import { ResponseCache, type InFlightRequest, type StaleValue } from '../../policy/index.ts'
+import { toDate } from '../../base/world/timestamp.ts'
+import { assert, unreachable } from '../../base/errors/assert.ts'
+import { deepFreeze } from '../../model/freeze.ts'
+import { type InFlightRequest, ResponseCache, type StaleValue } from '../../policy/cache.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -35,18 +35,11 @@ import {
   type CallContext,
   type Interceptor,
 } from './types.ts'
-import {
-  isPlainObject,
-  canonicalJson,
-  isRepresentableAsJson,
-} from '../../model/serialization/index.ts'
-import {
-  EMPTY_TOKEN,
-  isUnknownWrites,
-  isPositionError,
-  PositionSession,
-  type PositionToken,
-} from '../../db/positions/index.ts'
+import { isPlainObject } from '../../model/serialization/shape.ts'
+import { canonicalJson, isRepresentableAsJson } from '../../model/serialization/json.ts'
+import { EMPTY_TOKEN, isPositionError, type PositionToken } from '../../db/positions/token.ts'
+import { isUnknownWrites } from '../../db/positions/receipts.ts'
+import { PositionSession } from '../../db/positions/session.ts'
 import { type ExchangedPositions, isRecentEnough, positionsForCaller } from './cached-positions.ts'
 import { isReadYourWrites } from './positions.ts'
 import { isCallerError, withFullDeadline } from './call-stages.ts'

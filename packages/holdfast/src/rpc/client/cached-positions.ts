@@ -10,8 +10,8 @@
  *   V3. Only a read-your-writes query advances its caller. Otherwise each response would make its
  *       caller miss all older entries, including itself.
  */
-import type { EdgeOperation } from '../../model/index.ts'
-import { includes, type Position, type PositionToken } from '../../db/positions/index.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import { includes, type Position, type PositionToken } from '../../db/positions/token.ts'
 import { isReadYourWrites } from './positions.ts'
 
 /** The token of a request, and the positions that its response reported. */

@@ -4,9 +4,11 @@
  * Only attempts are `client` spans, and the callee's span is a child of the attempt that it
  * received. A call that the cache or the fallback serves may have no attempt.
  */
-import { isSampled, type Span, type SpanAttributes, type Trace } from '../../telemetry/index.ts'
+import { isSampled, type Trace } from '../../telemetry/trace-context.ts'
+import type { Span } from '../../telemetry/tracer.ts'
+import type { SpanAttributes } from '../../telemetry/span.ts'
 import type { CallResult, EdgeRuntime, Interceptor } from './types.ts'
-import { devHooks } from '../../base/world/index.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
 
 /** Starts the span of a call. It leaves the span ID of `ids` for the first attempt. */
 export function startCallSpan(

@@ -1,17 +1,19 @@
 /**
  * The client stages that run once per call, regardless of the number of attempts.
  */
-import { isPositionError, type PositionSession } from '../../db/positions/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
-import { type Code, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type CallOptions, describeIssues, describeUnknownOption } from '../../model/index.ts'
-import {
-  accountNameOf,
-  childTrace,
-  currentContext,
-  type PublicClient,
-} from '../../telemetry/index.ts'
-import { devHooks, type Abort, uuid } from '../../base/world/index.ts'
+import { isPositionError } from '../../db/positions/token.ts'
+import type { PositionSession } from '../../db/positions/session.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { CallOptions } from '../../model/handler.ts'
+import { describeIssues } from '../../model/schema.ts'
+import { describeUnknownOption } from '../../model/options.ts'
+import { accountNameOf, currentContext, type PublicClient } from '../../telemetry/context.ts'
+import { childTrace } from '../../telemetry/trace-context.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import type { Abort } from '../../base/world/network.ts'
+import { uuid } from '../../base/world/random.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -25,9 +27,9 @@ import { lowerCriticality, computeUserPriority } from '../protocol/criticality.t
 import { endCallSpan, startCallSpan } from './call-spans.ts'
 import { internalOptionsOf } from './internal-options.ts'
 import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
-import { publicIssues } from '../../model/serialization/index.ts'
+import { publicIssues } from '../../model/serialization/validate.ts'
 import { createInputPreparer, parseFallback, type PreparedInput } from './values.ts'
-import { lowestLimit, NO_OVERRIDES } from '../../policy/index.ts'
+import { lowestLimit, NO_OVERRIDES } from '../../policy/overrides.ts'
 
 /**
  * The fraction of its remaining deadline that a service reserves when it calls another service. It

@@ -7,8 +7,9 @@
  *   O2. The code says which side failed, and the effect says whether the callee acted. Messages are
  *       never parsed.
  */
-import { catalog, type Code, type Effect } from '../../base/errors/index.ts'
-import type { OutcomeClass } from '../../policy/index.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import type { Code, Effect } from '../../base/errors/code.ts'
+import type { OutcomeClass } from '../../policy/outcome-class.ts'
 
 /** The codes whose class does not follow from their status and effect. */
 const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {

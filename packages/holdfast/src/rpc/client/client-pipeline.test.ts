@@ -4,12 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
 import { createServiceCallFactory } from './client.ts'
 import { clientStages } from './client-pipeline.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { edge, Refused } from '../../model/index.ts'
-import { runInContext, newTrace } from '../../telemetry/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { edge } from '../../model/edge.ts'
+import { Refused } from '../../model/outcome.ts'
+import { runInContext } from '../../telemetry/context.ts'
+import { newTrace } from '../../telemetry/trace-context.ts'
 import type { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import {
   pay,

@@ -19,11 +19,9 @@
  * The order follows resilience4j, .NET's standard resilience handler and Finagle, which agree on
  * it.
  */
-import {
-  ATTEMPT_CONSTANTS,
-  BREAKER_CONSTANTS,
-  OUTLIER_DETECTION_CONSTANTS,
-} from '../../policy/index.ts'
+import { ATTEMPT_CONSTANTS } from '../../policy/attempts.ts'
+import { BREAKER_CONSTANTS } from '../../policy/circuit-breaker.ts'
+import { OUTLIER_DETECTION_CONSTANTS } from '../../policy/outlier-detection.ts'
 import { externalRequestStage } from './external/request.ts'
 import { responseValidationStage } from './parse-response.ts'
 import type { EdgeRuntime, Stage, Pipeline } from './types.ts'

@@ -2,24 +2,23 @@
  * The RPC client: creates the `call` function that handlers and standalone programs use to call
  * over an edge.
  */
-import {
-  type CallerOutput,
-  type Call,
-  type CallOptions,
-  type EdgeOperation,
-  type EdgePolicy,
-  type ExternalCredentials,
-  type HedgePolicy,
-  type CallerInput,
-  isThirdParty,
-  type Outcome,
-  Refused,
-} from '../../model/index.ts'
-import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
-import { type BreakerListener, Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
-import type { Claim } from '../../execution/index.ts'
-import { type Abort, TimedSignal, type World } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { CallerInput, CallerOutput } from '../../model/contract.ts'
+import type { Call, CallOptions } from '../../model/handler.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import type { EdgePolicy, HedgePolicy } from '../../model/policy.ts'
+import type { ExternalCredentials } from '../../model/external-credentials.ts'
+import { isThirdParty } from '../../model/foreign-service.ts'
+import { type Outcome, Refused } from '../../model/outcome.ts'
+import type { TelemetryListener } from '../../telemetry/events.ts'
+import type { Tracer } from '../../telemetry/tracer.ts'
+import type { BreakerListener } from '../../policy/circuit-breaker.ts'
+import { Hedge, type HedgeOptions } from '../../policy/hedge.ts'
+import { LatencyEwma } from '../../policy/latency-ewma.ts'
+import type { Claim } from '../../execution/inbox.ts'
+import type { Abort } from '../../base/world/network.ts'
+import { TimedSignal } from '../../base/world/wait.ts'
+import type { World } from '../../base/world/world.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import type {
   CallContext,
   EdgeRuntime,
@@ -36,7 +35,8 @@ import { Upstream } from './upstream.ts'
 import { compileClientPipeline as compileOutgoing } from './client-pipeline.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
-import { PositionSession, type ReceiptSet, unknownWrites } from '../../db/positions/index.ts'
+import { PositionSession } from '../../db/positions/session.ts'
+import { type ReceiptSet, unknownWrites } from '../../db/positions/receipts.ts'
 import { backgroundReceipts, backgroundTokenOf } from './positions.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
 import type { HeldCalls } from './held-calls.ts'

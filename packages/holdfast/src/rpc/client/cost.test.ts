@@ -4,9 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query, type Schema } from '../../model/index.ts'
-import type { TelemetryEvent } from '../../telemetry/index.ts'
-import type { OutgoingRequest, Timers, World } from '../../base/world/index.ts'
+import { contract, query } from '../../model/contract.ts'
+import { edge } from '../../model/edge.ts'
+import type { Schema } from '../../model/schema.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
+import type { OutgoingRequest } from '../../base/world/network.ts'
+import type { Timers, World } from '../../base/world/world.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { createClient } from './client.ts'
 

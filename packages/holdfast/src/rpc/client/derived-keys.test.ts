@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { type CallOptions, command, contract, edge } from '../../model/index.ts'
+import type { CallOptions } from '../../model/handler.ts'
+import { command, contract } from '../../model/contract.ts'
+import { edge } from '../../model/edge.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
 import { internalOptionsOf } from './internal-options.ts'
 

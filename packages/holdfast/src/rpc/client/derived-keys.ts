@@ -26,15 +26,16 @@
  * reordered.
  */
 import { createHash } from 'node:crypto'
-import { ownerOf } from '../../execution/auth/index.ts'
-import {
-  type CallOptions,
-  type EdgeOperation,
-  IDEMPOTENCY_SCOPES,
-  invalidDeclaration,
-} from '../../model/index.ts'
-import { type Claim, slowHashSync } from '../../execution/index.ts'
-import { canonicalJson, captureForKey, holdsSecret } from '../../model/serialization/index.ts'
+import { ownerOf } from '../../execution/auth/principal.ts'
+import type { CallOptions } from '../../model/handler.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import { IDEMPOTENCY_SCOPES } from '../../model/principal.ts'
+import { invalidDeclaration } from '../../model/options.ts'
+import type { Claim } from '../../execution/inbox.ts'
+import { slowHashSync } from '../../execution/fingerprint.ts'
+import { canonicalJson } from '../../model/serialization/json.ts'
+import { captureForKey } from '../../model/serialization/serialize.ts'
+import { holdsSecret } from '../../model/serialization/secrets.ts'
 import { withInternalOptions } from './internal-options.ts'
 
 /** Derives the idempotency keys for one run of a handler. */

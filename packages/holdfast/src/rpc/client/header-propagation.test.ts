@@ -4,9 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
-import { edge } from '../../model/index.ts'
-import { runInContext, newTrace } from '../../telemetry/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { edge } from '../../model/edge.ts'
+import { runInContext } from '../../telemetry/context.ts'
+import { newTrace } from '../../telemetry/trace-context.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { payments } from '../../../../../test/support/payments.ts'
 import { createCallFactory, createClient } from './client.ts'

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { type Code, type Effect, HoldfastError } from '../../base/errors/index.ts'
+import type { Code, Effect } from '../../base/errors/code.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { HeldCalls } from './held-calls.ts'
 import { type CallResult, type EdgeRuntime, failureFromError } from './types.ts'
 

@@ -6,7 +6,7 @@
  *
  * Requests do not use this, because their calls must stay within the attempts that the map shows.
  */
-import { isOverridden } from '../../policy/index.ts'
+import { isOverridden } from '../../policy/overrides.ts'
 import type { CallResult } from './types.ts'
 
 /** The calls of one run. */

@@ -13,11 +13,14 @@
  *       or `classifyError` classifies it.
  *   W3. The return value is validated against the contract like any other response.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { escapeText, HoldfastError, isError, isHoldfastError } from '../../base/errors/index.ts'
-import type { Refusal } from '../../model/index.ts'
-import { redactMessage, runInContext } from '../../telemetry/index.ts'
-import { type TimedSignal, withDeadline } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Refusal } from '../../model/handler.ts'
+import { redactMessage } from '../../telemetry/redact.ts'
+import { runInContext } from '../../telemetry/context.ts'
+import { type TimedSignal, withDeadline } from '../../base/world/wait.ts'
 import { resultFromValidation, parseRefusal } from './parse-response.ts'
 import {
   type EdgeRuntime,
@@ -29,8 +32,8 @@ import {
   createTimeoutFailure,
 } from './types.ts'
 import { failureForErrorClass, type ErrorClassification } from '../protocol/status.ts'
-import { validate } from '../../model/serialization/index.ts'
-import { unlessAborted } from '../../base/async/index.ts'
+import { validate } from '../../model/serialization/validate.ts'
+import { unlessAborted } from '../../base/async/unless-aborted.ts'
 
 /** The untyped form of `AttemptContext`, the second argument of a wrapped function. */
 export interface FunctionContext {

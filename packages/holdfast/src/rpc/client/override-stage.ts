@@ -2,8 +2,8 @@
  * The client stages that enforce operator overrides on each attempt. `startCall` finds them, and
  * applies a shorter deadline. The `attempts` stage applies a lower number of attempts.
  */
-import { catalog } from '../../base/errors/index.ts'
-import { enterOverrides, leaveOverrides, lowestLimit } from '../../policy/index.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import { enterOverrides, leaveOverrides, lowestLimit } from '../../policy/overrides.ts'
 import {
   type CallContext,
   createFailure,

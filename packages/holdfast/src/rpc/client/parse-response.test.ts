@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { WireHandler } from '../../base/world/index.ts'
+import type { WireHandler } from '../../base/world/network.ts'
 import { pay } from '../../../../../test/support/payments.ts'
 import {
   charge,

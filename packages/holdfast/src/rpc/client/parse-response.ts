@@ -6,9 +6,10 @@
  *   W1. The caller never receives a value that the contract does not describe.
  *   W2. A status code alone implies only the effect that `protocol/status.ts` assigns to it.
  */
-import { assert, isHoldfastError } from '../../base/errors/index.ts'
-import { describeIssues } from '../../model/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { describeIssues } from '../../model/schema.ts'
+import type { WireResponse } from '../../base/world/network.ts'
 import { externalResponseStage } from './external/response.ts'
 import {
   type EdgeRuntime,
@@ -21,7 +22,8 @@ import {
 import { readDegraded } from '../protocol/degraded.ts'
 import { classifyResponse } from '../protocol/retry-hints.ts'
 import { readInputFault } from '../protocol/input-fault.ts'
-import { parseJson, type ValidationResult, validate } from '../../model/serialization/index.ts'
+import { parseJson } from '../../model/serialization/json.ts'
+import { validate, type ValidationResult } from '../../model/serialization/validate.ts'
 import { type Problem, readProblem } from '../protocol/problem-details.ts'
 import { classifyStatus, failureForErrorClass } from '../protocol/status.ts'
 import { header, isJson } from '../protocol/headers.ts'

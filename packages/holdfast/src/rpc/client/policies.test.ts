@@ -4,11 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
-import type { HoldfastError } from '../../base/errors/index.ts'
-import { edge } from '../../model/index.ts'
-import { runInContext, newTrace } from '../../telemetry/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { HoldfastError } from '../../base/errors/error.ts'
+import { edge } from '../../model/edge.ts'
+import { runInContext } from '../../telemetry/context.ts'
+import { newTrace } from '../../telemetry/trace-context.ts'
+import type { WireHandler } from '../../base/world/network.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { pay, payments } from '../../../../../test/support/payments.ts'
 import {

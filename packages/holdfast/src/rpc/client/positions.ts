@@ -1,16 +1,14 @@
 /**
  * The position token of outgoing calls: where it starts, and how responses advance it.
  */
-import { edgeOperations, type EdgeOperation, hasReadYourWrites } from '../../model/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  parseToken,
-  PositionSession,
-  type PositionToken,
-  ReceiptSet,
-  unknownWrites,
-} from '../../db/positions/index.ts'
-import type { Clock, WireResponse } from '../../base/world/index.ts'
+import { type EdgeOperation, edgeOperations } from '../../model/edge.ts'
+import { hasReadYourWrites } from '../../model/freshness.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { parseToken, type PositionToken } from '../../db/positions/token.ts'
+import { PositionSession } from '../../db/positions/session.ts'
+import { ReceiptSet, unknownWrites } from '../../db/positions/receipts.ts'
+import type { Clock } from '../../base/world/world.ts'
+import type { WireResponse } from '../../base/world/network.ts'
 import { header } from '../protocol/headers.ts'
 
 /** A caller's session, and its token when the call began. All attempts send that token. */

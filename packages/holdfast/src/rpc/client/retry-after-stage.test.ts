@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from '../../model/index.ts'
+import { edge } from '../../model/edge.ts'
 import { payments } from '../../../../../test/support/payments.ts'
 import {
   charge,

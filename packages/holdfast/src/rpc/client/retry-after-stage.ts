@@ -8,7 +8,7 @@
  *   W2. A call that cannot wait is not sent, and its error says when to retry.
  *   W3. An attempt's timeout starts when the hold ends, and never extends past the call's deadline.
  */
-import { sleep } from '../../base/world/index.ts'
+import { sleep } from '../../base/world/wait.ts'
 import {
   type EdgeRuntime,
   type CallResult,

@@ -12,7 +12,7 @@
  *   P2. After a stage has ended the call, only `onResponse` hooks run.
  *   P3. The clock is read once at the start of the response phase, and again after each wait.
  */
-import { assert } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/assert.ts'
 import type {
   EdgeRuntime,
   AsyncStage,

@@ -5,19 +5,20 @@
  *   X1. An attempt leaves no timer behind.
  *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
-import { encodePrincipal } from '../../execution/auth/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { childTraceparent, formatTraceparent, type TraceBaggage } from '../../telemetry/index.ts'
+import { encodePrincipal } from '../../execution/auth/principal.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import {
-  type OutgoingRequest,
-  type Random,
-  type TimeoutReason,
-  TimedSignal,
-  timerAt,
-  utf8,
-  type WireResponse,
-} from '../../base/world/index.ts'
-import { formatToken, NO_RECEIPTS } from '../../db/positions/index.ts'
+  childTraceparent,
+  formatTraceparent,
+  type TraceBaggage,
+} from '../../telemetry/trace-context.ts'
+import type { OutgoingRequest, WireResponse } from '../../base/world/network.ts'
+import type { Random } from '../../base/world/world.ts'
+import { TimedSignal, type TimeoutReason, timerAt } from '../../base/world/wait.ts'
+import { utf8 } from '../../base/world/node.ts'
+import { formatToken } from '../../db/positions/token.ts'
+import { NO_RECEIPTS } from '../../db/positions/receipts.ts'
 import { receivePositions } from './positions.ts'
 import { sendWithCredentials } from './external/credentials.ts'
 import { toExternalRequest } from './external/envelope.ts'

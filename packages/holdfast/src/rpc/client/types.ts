@@ -2,36 +2,42 @@
  * Types shared by the stages of the client pipeline: the state of an edge, the context of a call,
  * and its result.
  */
-import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../base/errors/index.ts'
-import type { CallOptions, Criticality, EdgeOperation, Principal } from '../../model/index.ts'
-import type { TelemetryListener, PublicClient, Span, Trace, Tracer } from '../../telemetry/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, type HoldfastErrorOptions } from '../../base/errors/error.ts'
+import type { CallOptions } from '../../model/handler.ts'
+import type { Criticality } from '../../model/criticality.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { TelemetryListener } from '../../telemetry/events.ts'
+import type { PublicClient } from '../../telemetry/context.ts'
+import type { Span, Tracer } from '../../telemetry/tracer.ts'
+import type { Trace } from '../../telemetry/trace-context.ts'
 import {
   type ActiveOverride,
-  type BreakerPermit,
-  type CircuitBreaker,
-  type Endpoint,
-  type Hedge,
-  type LatencyEwma,
   NO_OVERRIDES,
   type OperatorOverrides,
-  type OutcomeClass,
-  type RandomSource,
-} from '../../policy/index.ts'
+} from '../../policy/overrides.ts'
+import type { BreakerPermit, CircuitBreaker } from '../../policy/circuit-breaker.ts'
+import type { Endpoint } from '../../policy/balancer.ts'
+import type { Hedge } from '../../policy/hedge.ts'
+import type { LatencyEwma } from '../../policy/latency-ewma.ts'
+import type { OutcomeClass } from '../../policy/outcome-class.ts'
+import type { RandomSource } from '../../policy/jitter.ts'
 import type {
   Abort,
   OutgoingRequest,
-  WorkflowAttempt,
-  TimedSignal,
   WireResponse,
-  World,
-} from '../../base/world/index.ts'
+  WorkflowAttempt,
+} from '../../base/world/network.ts'
+import type { TimedSignal } from '../../base/world/wait.ts'
+import type { World } from '../../base/world/world.ts'
 import type { BreakerRegistry } from './breaker-registry.ts'
 import type { CallPositions } from './positions.ts'
 import type { Upstream } from './upstream.ts'
 import { classifyFailure } from './classify-outcome.ts'
 import type { Degradation } from '../protocol/degraded.ts'
-import type { PositionToken } from '../../db/positions/index.ts'
-import type { Credentials } from '../../execution/context/index.ts'
+import type { PositionToken } from '../../db/positions/token.ts'
+import type { Credentials } from '../../execution/context/service-context.ts'
 
 /**
  * Returns the origin (`http://host:port`) of a callee's only instance, or the origins of all its

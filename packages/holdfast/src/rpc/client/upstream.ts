@@ -11,18 +11,15 @@
  *   N2. The endpoints are those that `resolve` last returned, or a subset of them
  *       (`subsetting.ts`). An endpoint that stays in the set keeps its statistics.
  */
-import type { EdgePolicy } from '../../model/index.ts'
-import {
-  LoadBalancer,
-  Bulkhead,
-  type RandomSource,
-  OutlierDetector,
-  type Endpoint,
-  RetryAfterHold,
-  RetryBudget,
-  selectSubset,
-} from '../../policy/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import type { EdgePolicy } from '../../model/policy.ts'
+import { type Endpoint, LoadBalancer } from '../../policy/balancer.ts'
+import { Bulkhead } from '../../policy/bulkhead.ts'
+import type { RandomSource } from '../../policy/jitter.ts'
+import { OutlierDetector } from '../../policy/outlier-detection.ts'
+import { RetryAfterHold } from '../../policy/retry-after.ts'
+import { RetryBudget } from '../../policy/retry-budget.ts'
+import { selectSubset } from '../../policy/subsetting.ts'
+import type { Clock } from '../../base/world/world.ts'
 
 /** An attempt in the bulkhead's queue. `wake` is called when it gets a slot. */
 export interface Waiter {

@@ -8,10 +8,8 @@ import {
   parsedAsData,
   type Rejection,
   serialize,
-  andThen,
-  type ValidationResult,
-  validate,
-} from '../../model/serialization/index.ts'
+} from '../../model/serialization/serialize.ts'
+import { andThen, validate, type ValidationResult } from '../../model/serialization/validate.ts'
 import type { EdgeRuntime } from './types.ts'
 
 /** An input that passed its schema, or the reason why it did not. */

@@ -11,25 +11,22 @@
  *   F3. A policy that cannot be enforced for a function throws. Hedging, for example, needs a
  *       second endpoint.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import type {
-  HandlerOutput,
   CallerOutput,
-  Callable,
-  CallOptions,
   Contract,
-  Edge,
-  EdgeOperation,
   HandlerInput,
-  InputOf,
-  Outcome,
-  Refuse,
+  HandlerOutput,
   Refusals,
-  ResultOf,
-  Schema,
-} from '../../model/index.ts'
-import type { TelemetryListener, Tracer } from '../../telemetry/index.ts'
-import type { Network, World } from '../../base/world/index.ts'
+} from '../../model/contract.ts'
+import type { Callable, Edge, EdgeOperation } from '../../model/edge.ts'
+import type { CallOptions, Refuse, ResultOf } from '../../model/handler.ts'
+import type { InputOf, Schema } from '../../model/schema.ts'
+import type { Outcome } from '../../model/outcome.ts'
+import type { TelemetryListener } from '../../telemetry/events.ts'
+import type { Tracer } from '../../telemetry/tracer.ts'
+import type { Network, World } from '../../base/world/world.ts'
 import type { Caller, Stage } from './types.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
 import { createCallFactory } from './client.ts'

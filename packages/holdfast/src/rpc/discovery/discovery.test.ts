@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { type LookupResult, type Lookup, ServiceDiscovery } from './discovery.ts'
 

@@ -13,10 +13,11 @@
  *
  * `EndpointCache` decides when to refresh. This module performs the I/O.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { EndpointCache } from '../../policy/index.ts'
-import { withDeadline, type World } from '../../base/world/index.ts'
-import { unlessAborted } from '../../base/async/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { EndpointCache } from '../../policy/endpoint-cache.ts'
+import { withDeadline } from '../../base/world/wait.ts'
+import type { World } from '../../base/world/world.ts'
+import { unlessAborted } from '../../base/async/unless-aborted.ts'
 
 /** Holds the result of a lookup. */
 export interface LookupResult {

@@ -16,8 +16,9 @@
  * Based on Google SRE, chapter 21. The levels within a class come from DAGOR (Zhou et al., SoCC
  * 2018).
  */
-import type { Criticality } from '../../model/index.ts'
-import { criticalities, hash32, priorityLevel } from '../../policy/index.ts'
+import type { Criticality } from '../../model/criticality.ts'
+import { criticalities, priorityLevel } from '../../policy/admission.ts'
+import { hash32 } from '../../policy/hash.ts'
 
 /** The criticality of work that does not specify one. */
 const DEFAULT: Criticality = 'critical'

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import { DEADLINE_MS_MAX } from '../../model/index.ts'
-import { parseTraceparent } from '../../telemetry/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { DEADLINE_MS_MAX } from '../../model/limits.ts'
+import { parseTraceparent } from '../../telemetry/trace-context.ts'
 import { readCriticality } from './criticality.ts'
 import { readKey } from './idempotency-key.ts'
 import {

@@ -5,9 +5,10 @@
  *   H1. A deadline is sent as the remaining time in whole milliseconds, never as a timestamp.
  *   H2. Untrusted values are clamped or rejected before they are used.
  */
-import { escapeText, HoldfastError, type RetryHint } from '../../base/errors/index.ts'
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/index.ts'
-import { parseHttpDateMs } from '../../base/world/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError, type RetryHint } from '../../base/errors/error.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/limits.ts'
+import { parseHttpDateMs } from '../../base/world/timestamp.ts'
 
 /** The lowercase names of Holdfast's headers and of the standard headers that it uses. */
 export const header = {

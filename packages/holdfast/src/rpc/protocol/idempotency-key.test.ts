@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { deriveKey, readKey, writeKey } from './idempotency-key.ts'
 
 const visible = fc.string({

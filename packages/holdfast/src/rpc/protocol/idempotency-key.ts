@@ -14,7 +14,7 @@
  * structured-field string.
  */
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 
 const CHARS_MAX = 255
 const VISIBLE = /^[\x21-\x7e]{1,255}$/

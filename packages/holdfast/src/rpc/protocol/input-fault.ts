@@ -5,8 +5,10 @@
  * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on
  * the error and marks its own response too, so the mark reaches every service in the call chain.
  */
-import { type Code, isError, isHoldfastError } from '../../base/errors/index.ts'
-import { Refused } from '../../model/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { Refused } from '../../model/outcome.ts'
 import { header } from './headers.ts'
 
 /** The value of the `holdfast-fault` header. */

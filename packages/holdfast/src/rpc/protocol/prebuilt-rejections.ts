@@ -10,7 +10,8 @@
  *   F2. The body contains nothing that is specific to a request. Each response has its own headers
  *       for such values, and the trace ID is in `traceparent`.
  */
-import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../base/errors/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, type HoldfastErrorOptions } from '../../base/errors/error.ts'
 import { problemReply, type Reply } from './problem-details.ts'
 import { header, writeRetryAfter } from './headers.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../base/errors/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import { problemReply } from './problem-details.ts'
 
 function publicBody(code: 'HF_HANDLER_FAILED' | 'HF_DB_FULL'): string {

@@ -14,16 +14,12 @@
  *
  * @see RFC 9457
  */
-import {
-  catalog,
-  type Code,
-  type Effect,
-  escapeText,
-  HoldfastError,
-  isCode,
-} from '../../base/errors/index.ts'
-import type { WireResponse } from '../../base/world/index.ts'
-import { parseJson } from '../../model/serialization/index.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import type { Code, Effect } from '../../base/errors/code.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError, isCode } from '../../base/errors/error.ts'
+import type { WireResponse } from '../../base/world/network.ts'
+import { parseJson } from '../../model/serialization/json.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
 
 /** The media type of a problem document. */

@@ -5,8 +5,8 @@
  * The value is the client's ID, followed by `;short` if the client's own deadline limits the call:
  * `9f3a01bc;short`.
  */
-import type { PublicClient } from '../../telemetry/index.ts'
-import { hash32 } from '../../policy/index.ts'
+import type { PublicClient } from '../../telemetry/context.ts'
+import { hash32 } from '../../policy/hash.ts'
 
 /** Returns the client's id. It is a hash, so that it has a fixed size and is safe in a header. */
 export function publicClientId(key: string): string {

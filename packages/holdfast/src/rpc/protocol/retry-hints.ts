@@ -17,8 +17,8 @@
  * and draft-ietf-httpapi-ratelimit-headers-12, whose parameter names differ from those of draft 11
  * and earlier.
  */
-import type { RetryHint } from '../../base/errors/index.ts'
-import { parseHttpDateMs } from '../../base/world/index.ts'
+import type { RetryHint } from '../../base/errors/error.ts'
+import { parseHttpDateMs } from '../../base/world/timestamp.ts'
 import { type ErrorClass, type ErrorClassification, classifyStatus } from './status.ts'
 import { header, readRetryHint, readRetryAfterMs, RETRY_AFTER_MS_MAX } from './headers.ts'
 

@@ -5,8 +5,9 @@
  * Those two may be sent while an earlier attempt is still running. A 503 proves nothing by itself,
  * because many gateways send it when the server behind them fails in the middle of a request.
  */
-import type { Code, RetryHint } from '../../base/errors/index.ts'
-import type { OutcomeClass } from '../../policy/index.ts'
+import type { Code } from '../../base/errors/code.ts'
+import type { RetryHint } from '../../base/errors/error.ts'
+import type { OutcomeClass } from '../../policy/outcome-class.ts'
 
 /**
  * The error code and outcome class that the attempt scheduler, the circuit breaker and the caller

@@ -17,10 +17,10 @@
  *       are at most UNKNOWN_CALLERS_MAX names that the system does not declare.
  *   A6. A client states a principal only if its declaration allows that.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { HoldfastError, type HoldfastErrorOptions } from '../../base/errors/index.ts'
-import { listPermissions } from '../../model/index.ts'
-import type { IncomingRequest } from '../../base/world/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { HoldfastError, type HoldfastErrorOptions } from '../../base/errors/error.ts'
+import { listPermissions } from '../../model/permissions.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
 import { header, readCaller } from '../protocol/headers.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { Reply } from '../protocol/problem-details.ts'

@@ -10,21 +10,19 @@
  *   U4. A denied request has no effect, claims no idempotency key and receives no stored response.
  *   U5. A request that needs a credential and has none is rejected before admission, without I/O.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { routeRequest } from './shard-routing.ts'
-import { receivePrincipal } from '../../execution/auth/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { copyForAttempt, openExecutor } from '../../execution/index.ts'
-import {
-  type AuthorizationRule,
-  type RowMode,
-  schemeName,
-  type Service,
-  type SqlExecutor,
-  Unverified,
-} from '../../model/index.ts'
-import { accountNameOf, captureContext } from '../../telemetry/index.ts'
+import { receivePrincipal } from '../../execution/auth/principal.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import { openExecutor } from '../../execution/application-executor.ts'
+import type { AuthorizationRule } from '../../model/authorization.ts'
+import type { RowMode, SqlExecutor } from '../../model/executor.ts'
+import { schemeName, Unverified } from '../../model/authenticator.ts'
+import type { Service } from '../../model/service.ts'
+import { accountNameOf, captureContext } from '../../telemetry/context.ts'
 import { header } from '../protocol/headers.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import { problemReply, type Reply } from '../protocol/problem-details.ts'
@@ -38,7 +36,7 @@ import { isOnRawRoute } from './http/raw-route.ts'
 import { addToList } from './http/response-head.ts'
 import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
-import { devHooks } from '../../base/world/index.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
 export function credentials(server: ServerContext): Interceptor | undefined {

@@ -12,25 +12,24 @@
  *   A3. A valid credential neither hides an invalid one in the same request nor saves its cost.
  */
 import { hash as digest } from 'node:crypto'
-import {
-  isCrossOrigin,
-  ownerOf,
-  parsePrincipal,
-  readCredential,
-  redactError,
-} from '../../execution/auth/index.ts'
-import { type ServiceContext, useOf } from '../../execution/context/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
+import { isCrossOrigin, readCredential } from '../../execution/auth/credential.ts'
+import { ownerOf, parsePrincipal } from '../../execution/auth/principal.ts'
+import { redactError } from '../../execution/auth/redact-error.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { useOf } from '../../execution/context/use.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
 import {
   type Authenticator,
   type CredentialContext,
-  type Principal,
   Unverified,
   type Verifier,
-} from '../../model/index.ts'
-import { type AddressRange, isInRanges, RateLimiter } from '../../policy/index.ts'
-import type { IncomingRequest } from '../../base/world/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+} from '../../model/authenticator.ts'
+import type { Principal } from '../../model/principal.ts'
+import { type AddressRange, isInRanges } from '../../policy/client-address.ts'
+import { RateLimiter } from '../../policy/rate-limit.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 
 /** The failed authentications that one client address may cause. */
 export const FAILURE_BUDGET = { perSecond: 10, burst: 100 } as const

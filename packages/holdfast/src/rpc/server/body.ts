@@ -4,9 +4,11 @@
  * Invariant:
  *   B1. At most 1 MiB is read, and a body is parsed as JSON only if its content type is JSON.
  */
-import { escapeText, HoldfastError } from '../../base/errors/index.ts'
-import type { IncomingRequest } from '../../base/world/index.ts'
-import { andThen, parseJson } from '../../model/serialization/index.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
+import { andThen } from '../../model/serialization/validate.ts'
+import { parseJson } from '../../model/serialization/json.ts'
 import { header, isJson } from '../protocol/headers.ts'
 
 /** The maximum size of a request body. Store larger data elsewhere and pass a reference to it. */

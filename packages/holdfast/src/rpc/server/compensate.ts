@@ -14,26 +14,30 @@
  *   X6. The response says whether a successful call with this input was undone, also on a replay.
  *   X7. A key that the caller chose identifies one call, so a different input is an error.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { describeIssues, type Handler } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { describeIssues } from '../../model/schema.ts'
+import type { Handler } from '../../model/handler.ts'
 import {
   beginCompensationStatement,
-  type Claim,
-  type CommandResponse,
   type CompensatedCall,
-  copyForAttempt,
+  finishCompensationStatement,
+  lockCompensated,
+} from '../../execution/compensation.ts'
+import type { Claim } from '../../execution/inbox.ts'
+import {
+  type CommandResponse,
   executeCommand,
   executeTransaction,
-  finishCompensationStatement,
   type HandlerResult,
-  type KeyWait,
-  lockCompensated,
-  whenKeyIsFree,
-} from '../../execution/index.ts'
-import { type Transaction, whenVisible } from '../../db/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { validate } from '../../model/serialization/index.ts'
-import { currentContext } from '../../telemetry/index.ts'
+} from '../../execution/idempotent-transaction.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import { type KeyWait, whenKeyIsFree } from '../../execution/key-wait.ts'
+import type { Transaction } from '../../db/database.ts'
+import { whenVisible } from '../../db/distribution.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { validate } from '../../model/serialization/validate.ts'
+import { currentContext } from '../../telemetry/context.ts'
 import { REFUSED_STATUS } from '../protocol/problem-details.ts'
 import { bodyFor } from './serialize-response.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
-import { isHoldfastError } from '../../base/errors/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
 import { DrainState } from './drain.ts'
 

@@ -6,9 +6,9 @@
  *   G2. `drain` resolves when all in-flight requests have ended, or at the latest when the longest
  *       accepted deadline has passed. After that, no caller is waiting for a response.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { World } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { World } from '../../base/world/world.ts'
 
 /** Counts in-flight requests, and rejects new ones once draining has started. */
 export class DrainState {

@@ -5,7 +5,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { command, contract, service, sql, system } from '../../model/index.ts'
+import { command, contract } from '../../model/contract.ts'
+import { service } from '../../model/service.ts'
+import { sql } from '../../model/executor.ts'
+import { system } from '../../model/system.ts'
 import { engines, pglite, postgres } from '../../../../../test/support/databases.ts'
 import { audit } from '../../../../../test/support/payments.ts'
 import {

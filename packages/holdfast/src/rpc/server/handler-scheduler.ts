@@ -20,7 +20,7 @@
  * check before the first one runs), and running handlers in a worker thread (they could not share
  * state).
  */
-import type { World } from '../../base/world/index.ts'
+import type { World } from '../../base/world/world.ts'
 
 /**
  * The target duration of the handlers in one tick, in milliseconds. New requests wait for this

@@ -10,9 +10,9 @@
  * only to its caller, so it stays valid when a release adds or removes the principal. Its scope is
  * separate, so that a key which a service forwards from a user cannot collide with it.
  */
-import { ownerOf } from '../../execution/auth/index.ts'
-import type { KeyOrigin } from '../../execution/index.ts'
-import type { Command, NamedOperation } from '../../model/index.ts'
+import { ownerOf } from '../../execution/auth/principal.ts'
+import type { KeyOrigin } from '../../execution/inbox-id.ts'
+import type { Command, NamedOperation } from '../../model/contract.ts'
 import { header } from '../protocol/headers.ts'
 import type { RequestContext } from './types.ts'
 

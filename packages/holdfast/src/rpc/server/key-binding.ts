@@ -13,10 +13,11 @@
  *   B3. A key that Holdfast has generated belongs to one input, so it needs no record.
  */
 import { createHash } from 'node:crypto'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type Claim, inboxId, inboxKind } from '../../execution/index.ts'
-import { reportError } from '../../telemetry/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { Claim } from '../../execution/inbox.ts'
+import { inboxId, inboxKind } from '../../execution/inbox-id.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { operationNameOf, type RequestContext } from './types.ts'
 
 /** The part of the remaining time that the record may take. */

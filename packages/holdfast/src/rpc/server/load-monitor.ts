@@ -22,14 +22,11 @@
  * the median service time was required, 99% when a high percentile was required, and 35% when only
  * expired requests were rejected.
  */
-import {
-  AdmissionController,
-  type Waiter,
-  QueueDelayEstimator,
-  LatencyHistogram,
-  DropHeadQueue,
-} from '../../policy/index.ts'
-import type { World } from '../../base/world/index.ts'
+import { AdmissionController } from '../../policy/admission.ts'
+import { DropHeadQueue, type Waiter } from '../../policy/drop-head-queue.ts'
+import { QueueDelayEstimator } from '../../policy/queue-delay.ts'
+import { LatencyHistogram } from '../../policy/latency-histogram.ts'
+import type { World } from '../../base/world/world.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
 
 /** The interval at which event loop lag is measured while there is work, in milliseconds. */

@@ -5,11 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
-import { type Code, isHoldfastError } from '../../base/errors/index.ts'
-import type { Criticality } from '../../model/index.ts'
-import type { TelemetryEvent } from '../../telemetry/index.ts'
-import { OUTCOME_TRAITS } from '../../policy/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Criticality } from '../../model/criticality.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
+import { OUTCOME_TRAITS } from '../../policy/outcome-class.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import {
   audit,
@@ -19,7 +20,7 @@ import {
 } from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
 import { scheduling } from './execute.ts'
-import { client } from '../../model/index.ts'
+import { client } from '../../model/client.ts'
 import { AccessControl } from './access-control.ts'
 import { DrainState } from './drain.ts'
 import {

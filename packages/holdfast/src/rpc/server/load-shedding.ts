@@ -3,8 +3,8 @@
  * the body is read and use prebuilt responses, so a rejection takes a few microseconds and
  * guarantees that the request had no effect.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import { admissionLevel } from '../protocol/criticality.ts'
 import { type ServerContext, toPendingRequest, type Interceptor } from './types.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'

@@ -1,8 +1,8 @@
 /**
  * The server stages that enforce operator overrides on requests.
  */
-import { enterOverrides, leaveOverrides } from '../../policy/index.ts'
-import { accountNameOf } from '../../telemetry/index.ts'
+import { enterOverrides, leaveOverrides } from '../../policy/overrides.ts'
+import { accountNameOf } from '../../telemetry/context.ts'
 import { problemReply } from '../protocol/problem-details.ts'
 import {
   callerOf,

@@ -5,29 +5,28 @@
  * report `latest`, which costs no statement. An instance that does have replicas, as during a rolling
  * deploy, then asks the primary, and an edge cache is not used.
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  currentShareClaim,
-  readLinearizably,
-  type Transaction,
-  type TransactionOptions,
-} from '../../db/index.ts'
-import { assert } from '../../base/errors/index.ts'
-import { hasReadYourWrites } from '../../model/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { currentShareClaim } from '../../db/connection-share.ts'
+import { readLinearizably } from '../../db/quorum/linearizable.ts'
+import type { Transaction, TransactionOptions } from '../../db/database.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { hasReadYourWrites } from '../../model/freshness.ts'
 import {
   EMPTY_TOKEN,
-  formatReceiptChanges,
   formatToken,
+  invalidTokenError,
+  parseToken,
+} from '../../db/positions/token.ts'
+import {
+  formatReceiptChanges,
   hasExpired,
   isUnknownWrites,
   NO_RECEIPTS,
   parseReceipts,
   ReceiptSet,
   unknownWrites,
-  invalidTokenError,
-  parseToken,
-  PositionSession,
-} from '../../db/positions/index.ts'
+} from '../../db/positions/receipts.ts'
+import { PositionSession } from '../../db/positions/session.ts'
 import { servicesWithPositions } from '../client/positions.ts'
 import { header } from '../protocol/headers.ts'
 import type { Reply } from '../protocol/problem-details.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { PrepareContext, Call } from '../../model/index.ts'
-import { TimedSignal } from '../../base/world/index.ts'
+import type { Call, PrepareContext } from '../../model/handler.ts'
+import { TimedSignal } from '../../base/world/wait.ts'
 import { createPrepareContext } from './prepare-context.ts'
 
 const reason = (): Error => new Error('too late')

@@ -1,21 +1,14 @@
 /**
  * The context passed to a handler's prepare phase.
  */
-import {
-  lazyFunction,
-  lazyObject,
-  type ServiceContext,
-  useOf,
-} from '../../execution/context/index.ts'
-import type { BasePrepareContext, Call } from '../../model/index.ts'
-import {
-  type BindToContext,
-  captureContext,
-  createLogger,
-  currentPrincipal,
-} from '../../telemetry/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
-import type { TimedSignal } from '../../base/world/index.ts'
+import { lazyFunction, lazyObject } from '../../execution/context/lazy.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { useOf } from '../../execution/context/use.ts'
+import type { BasePrepareContext, Call } from '../../model/handler.ts'
+import { type BindToContext, captureContext, currentPrincipal } from '../../telemetry/context.ts'
+import { createLogger } from '../../telemetry/logger.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
+import type { TimedSignal } from '../../base/world/wait.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
 
 /** The service in which a prepare phase runs, and the deadline of its `read` transactions. */

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Call } from '../../model/index.ts'
-import { TimedSignal } from '../../base/world/index.ts'
+import type { Call } from '../../model/handler.ts'
+import { TimedSignal } from '../../base/world/wait.ts'
 import { pay } from '../../../../../test/support/payments.ts'
 import {
   charge,

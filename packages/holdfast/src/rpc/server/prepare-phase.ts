@@ -12,23 +12,16 @@
  *       retries.
  *   Q4. A response that is based on a degraded response is also marked as degraded, transitively.
  */
-import {
-  assert,
-  catalog,
-  type Code,
-  HoldfastError,
-  InvalidTokenError,
-  isHoldfastError,
-} from '../../base/errors/index.ts'
-import {
-  type CallOptions,
-  type EdgeOperation,
-  type Handler,
-  invalidDeclaration,
-} from '../../model/index.ts'
-import { isPositionError } from '../../db/positions/index.ts'
-import type { Claim } from '../../execution/index.ts'
-import { unwrapOverride } from '../../policy/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { catalog } from '../../base/errors/catalog.ts'
+import type { Code } from '../../base/errors/code.ts'
+import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/error.ts'
+import type { CallOptions, Handler } from '../../model/handler.ts'
+import type { EdgeOperation } from '../../model/edge.ts'
+import { invalidDeclaration } from '../../model/options.ts'
+import { isPositionError } from '../../db/positions/token.ts'
+import type { Claim } from '../../execution/inbox.ts'
+import { unwrapOverride } from '../../policy/overrides.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import { trackIndirectRead } from './positions.ts'
 import { operationOf, type ServerContext, type RequestContext } from './types.ts'

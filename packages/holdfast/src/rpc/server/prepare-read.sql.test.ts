@@ -4,18 +4,13 @@
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { z } from 'zod'
-import { isHoldfastError } from '../../base/errors/index.ts'
-import {
-  type BasePrepareContext,
-  contract,
-  edge,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  withPrepare,
-} from '../../model/index.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { type BasePrepareContext, withPrepare } from '../../model/handler.ts'
+import { contract, query } from '../../model/contract.ts'
+import { edge } from '../../model/edge.ts'
+import { service } from '../../model/service.ts'
+import { sql, type SqlExecutor } from '../../model/executor.ts'
+import { system } from '../../model/system.ts'
 import { engines } from '../../../../../test/support/databases.ts'
 import {
   createDatabaseWithTables,

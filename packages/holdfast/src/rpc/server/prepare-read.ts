@@ -5,18 +5,18 @@
  *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
  *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
  */
-import { awaitQueries, openExecutor, transact } from '../../execution/index.ts'
-import { currentPrincipal } from '../../telemetry/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import {
-  currentShareClaim,
-  currentTransaction,
-  findDatabaseError,
-  type Transaction,
-} from '../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { type Call, DEADLINE_MS_MAX } from '../../model/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
+import { awaitQueries, transact } from '../../execution/own-client.ts'
+import { openExecutor } from '../../execution/application-executor.ts'
+import { currentPrincipal } from '../../telemetry/context.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { currentShareClaim } from '../../db/connection-share.ts'
+import { currentTransaction } from '../../db/transaction-context.ts'
+import { findDatabaseError } from '../../db/sqlstate.ts'
+import type { Transaction } from '../../db/database.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import type { Call } from '../../model/handler.ts'
+import { DEADLINE_MS_MAX } from '../../model/limits.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
 const readErrors = new WeakSet<HoldfastError>()

@@ -6,19 +6,14 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import {
-  withPrepare,
-  type Call,
-  command,
-  contract,
-  edge,
-  event,
-  service,
-  sql,
-  system,
-  subscribe,
-} from '../../model/index.ts'
-import type { WireHandler } from '../../base/world/index.ts'
+import { type Call, withPrepare } from '../../model/handler.ts'
+import { command, contract, event } from '../../model/contract.ts'
+import { edge } from '../../model/edge.ts'
+import { service } from '../../model/service.ts'
+import { sql } from '../../model/executor.ts'
+import { system } from '../../model/system.ts'
+import { subscribe } from '../../model/subscription.ts'
+import type { WireHandler } from '../../base/world/network.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { json } from '../../../../../test/support/scripted-server.ts'
 import {

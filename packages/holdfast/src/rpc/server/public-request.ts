@@ -6,12 +6,12 @@
  * mounted `handlePublic`. The pipeline then sees only the headers on the allow list, so a header
  * that is added to the protocol later is internal until it is listed here (ADR 0032).
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import { type AddressRange, clientKey, parseAddressRange } from '../../policy/index.ts'
-import type { IncomingRequest } from '../../base/world/index.ts'
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type AddressRange, clientKey, parseAddressRange } from '../../policy/client-address.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/limits.ts'
 import { header } from '../protocol/headers.ts'
-import type { PublicOptions } from '../../execution/context/index.ts'
+import type { PublicOptions } from '../../execution/context/service-context.ts'
 
 /** Validated `PublicOptions`. */
 export interface PublicPolicy {

@@ -11,8 +11,8 @@
  *   Q2. If the global count cannot be read in time, only the per-instance limit applies. No request
  *       is rejected because the count is unavailable.
  */
-import { RateLimiter } from '../../policy/index.ts'
-import { takeQuota } from '../../db/index.ts'
+import { RateLimiter } from '../../policy/rate-limit.ts'
+import { takeQuota } from '../../db/rate-limit-store.ts'
 import { accountOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 import { type PrebuiltRejection, prebuildRejection } from '../protocol/prebuilt-rejections.ts'

@@ -4,9 +4,10 @@
  *
  * @see https://opentelemetry.io/docs/specs/semconv/rpc/rpc-spans/
  */
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { withBasePath } from '../../model/index.ts'
-import type { Span, SpanDetails, Trace } from '../../telemetry/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { withBasePath } from '../../model/http-api.ts'
+import type { Span, SpanDetails } from '../../telemetry/tracer.ts'
+import type { Trace } from '../../telemetry/trace-context.ts'
 import { refusalOf, type Reply } from '../protocol/problem-details.ts'
 import type { Route } from './router.ts'
 

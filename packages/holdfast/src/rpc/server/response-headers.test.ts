@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { RateLimiter } from '../../policy/index.ts'
+import { RateLimiter } from '../../policy/rate-limit.ts'
 import { formatRateLimitPolicy } from './response-headers.ts'
 
 test('T2: a caller that follows the advertised policy is never rate limited', () => {

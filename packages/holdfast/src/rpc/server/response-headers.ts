@@ -13,8 +13,8 @@
  * Based on draft-ietf-httpapi-ratelimit-headers-12, whose section on resource
  * exhaustion recommends the jitter.
  */
-import type { Quota } from '../../model/index.ts'
-import { randomInteger } from '../../base/world/index.ts'
+import type { Quota } from '../../model/service.ts'
+import { randomInteger } from '../../base/world/random.ts'
 import type { ServerContext, Interceptor } from './types.ts'
 import { header } from '../protocol/headers.ts'
 

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, query, service, sql, type Schema } from '../../model/index.ts'
+import { contract, query } from '../../model/contract.ts'
+import { service } from '../../model/service.ts'
+import { sql } from '../../model/executor.ts'
+import type { Schema } from '../../model/schema.ts'
 import { createRouter } from './router.ts'
 
 const any: Schema = {

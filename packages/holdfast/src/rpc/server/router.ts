@@ -10,13 +10,10 @@
  *   R3. A target that a proxy or a framework could read as another path has no route, because rules
  *       and middleware for the route's path may not have seen it.
  */
-import {
-  matchRoute,
-  methodsOf,
-  type Operation,
-  type Service,
-  withBasePath,
-} from '../../model/index.ts'
+import { matchRoute, methodsOf } from '../../model/route.ts'
+import type { Operation } from '../../model/contract.ts'
+import type { Service } from '../../model/service.ts'
+import { withBasePath } from '../../model/http-api.ts'
 import { EVENTS_PATH } from '../protocol/headers.ts'
 
 /** An operation that can be called: a command or a query. */

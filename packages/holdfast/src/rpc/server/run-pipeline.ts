@@ -18,8 +18,9 @@
  *   P4. A request gets one response, even if the inner stages produce another after an early
  *       response.
  */
-import { assert, isError } from '../../base/errors/index.ts'
-import type { Clock } from '../../base/world/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { isError } from '../../base/errors/is-error.ts'
+import type { Clock } from '../../base/world/world.ts'
 import type {
   ServerContext,
   Stage,

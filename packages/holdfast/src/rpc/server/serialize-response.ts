@@ -10,16 +10,18 @@
  *   R3. The status, headers and cookies of the public route are stored with the body, and internal
  *       callers never receive them.
  */
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import { describeIssues, type Refusal, type Schema } from '../../model/index.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { describeIssues, type Schema } from '../../model/schema.ts'
+import type { Refusal } from '../../model/handler.ts'
 import {
   jsonOf,
   parsedAsData,
   type Rejection,
-  type Serialized,
   serialize,
-  andThen,
-} from '../../model/serialization/index.ts'
+  type Serialized,
+} from '../../model/serialization/serialize.ts'
+import { andThen } from '../../model/serialization/validate.ts'
 import { RESPONSE_BYTES_MAX } from '../client/send.ts'
 import { serializeRefusal, REFUSED_STATUS } from '../protocol/problem-details.ts'
 import { type ResponseHead, ResponseHeadBuilder } from './http/response-head.ts'

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverStages } from './server-pipeline.ts'
-import { HoldfastError } from '../../base/errors/index.ts'
-import { openDatabase } from '../../db/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { openDatabase } from '../../db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { paymentsService, paymentsSystem } from '../../../../../test/support/payments.ts'
 import {

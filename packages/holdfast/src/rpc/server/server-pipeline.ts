@@ -14,9 +14,9 @@
  *       for the caller.
  *   N3. A request can have an effect only after it has passed every stage before `execution`.
  */
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
-import { ADMISSION_CONSTANTS } from '../../policy/index.ts'
-import { TOKEN_ENTRIES_MAX } from '../../db/positions/index.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import { ADMISSION_CONSTANTS } from '../../policy/admission.ts'
+import { TOKEN_ENTRIES_MAX } from '../../db/positions/token.ts'
 import { authenticate, authorize, credentials } from './auth-stages.ts'
 import { FAILURE_BUDGET } from './authentication.ts'
 import { BODY_BYTES_MAX } from './body.ts'

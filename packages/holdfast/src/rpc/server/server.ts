@@ -1,15 +1,15 @@
 /**
  * The RPC server, which turns a service into request handlers for a transport.
  */
-import type { WireHandler } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
 import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
 import { AccessControl } from './access-control.ts'
 import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver, type RequestContext } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
-import { reportError } from '../../telemetry/index.ts'
+import { reportError } from '../../telemetry/report-error.ts'
 import { createErrorFormatter, type ErrorFormatter } from './http/error-format.ts'
 import { isOnRawRoute } from './http/raw-route.ts'
 import { assertWebhookSecrets } from './http/webhook-secrets.ts'

@@ -1,12 +1,15 @@
 /**
  * Chooses the bucket of a request to a sharded service, and runs scatter-gather queries.
  */
-import { type ServiceContext, useOf } from '../../execution/context/index.ts'
-import { copyForAttempt, openExecutor } from '../../execution/index.ts'
-import { assert, HoldfastError } from '../../base/errors/index.ts'
-import type { Handler } from '../../model/index.ts'
-import { createLogger } from '../../telemetry/index.ts'
-import { currentShareClaim } from '../../db/index.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { useOf } from '../../execution/context/use.ts'
+import { copyForAttempt } from '../../execution/copy-for-attempt.ts'
+import { openExecutor } from '../../execution/application-executor.ts'
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Handler } from '../../model/handler.ts'
+import { createLogger } from '../../telemetry/logger.ts'
+import { currentShareClaim } from '../../db/connection-share.ts'
 import { operationOf, type RequestContext } from './types.ts'
 
 /**

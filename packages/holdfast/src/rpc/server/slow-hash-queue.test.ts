@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Deadline } from '../../base/time/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { SlowHashQueue } from './slow-hash-queue.ts'
 

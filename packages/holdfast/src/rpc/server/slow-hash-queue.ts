@@ -4,8 +4,8 @@
  * They run on Node's thread pool, which has four threads by default and an unbounded queue. Token
  * verification, DNS lookups and file access share it, so a flood of sign-ups would stop them all.
  */
-import { HoldfastError } from '../../base/errors/index.ts'
-import type { Deadline } from '../../base/time/index.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import type { Deadline } from '../../base/time/deadline.ts'
 
 const RUNNING_MAX = 2
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { IncomingRequest } from '../../base/world/index.ts'
+import type { IncomingRequest } from '../../base/world/network.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { paymentsService } from '../../../../../test/support/payments.ts'
 import { createReply } from '../protocol/problem-details.ts'

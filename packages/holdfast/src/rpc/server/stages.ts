@@ -2,12 +2,17 @@
  * The server stages that run before execution. Each one passes the request on or rejects it, and
  * none has a business effect.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { escapeText, HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { describeIssues, isStreamed } from '../../model/index.ts'
-import { formatTraceparent, runInContext, type TelemetryEvent } from '../../telemetry/index.ts'
-import { FairSlots } from '../../policy/index.ts'
-import { devHooks, TimedSignal, timerAt } from '../../base/world/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { escapeText } from '../../base/errors/escape.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { describeIssues } from '../../model/schema.ts'
+import { isStreamed } from '../../model/streaming/streamed-routes.ts'
+import { formatTraceparent } from '../../telemetry/trace-context.ts'
+import { runInContext } from '../../telemetry/context.ts'
+import type { TelemetryEvent } from '../../telemetry/events.ts'
+import { FairSlots } from '../../policy/fair-slots.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
+import { TimedSignal, timerAt } from '../../base/world/wait.ts'
 import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
 import { invalidInputReply } from './http/invalid-input.ts'
@@ -33,7 +38,11 @@ import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import { lateReadError } from './streaming/upload.ts'
 import { endRequestSpan } from './request-span.ts'
 import type { PublicPolicy } from './public-request.ts'
-import { type ValidationResult, publicIssues, validate } from '../../model/serialization/index.ts'
+import {
+  publicIssues,
+  validate,
+  type ValidationResult,
+} from '../../model/serialization/validate.ts'
 import { header, readDeadlineMs } from '../protocol/headers.ts'
 
 /**

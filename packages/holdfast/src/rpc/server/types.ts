@@ -1,24 +1,30 @@
 /**
  * The types of the server pipeline: its stages, their shared context and the state of one request.
  */
-import { Deadline } from '../../base/time/index.ts'
-import { assert } from '../../base/errors/index.ts'
+import { Deadline } from '../../base/time/deadline.ts'
+import { assert } from '../../base/errors/assert.ts'
 import {
   accountNameOf,
-  childTrace,
-  runInContext,
-  readTraceBaggage,
-  parseTraceparent,
-  type PublicClient,
-  type Span,
   type OperationContext,
+  type PublicClient,
+  runInContext,
+} from '../../telemetry/context.ts'
+import {
+  childTrace,
+  parseTraceparent,
+  readTraceBaggage,
   type Trace,
-} from '../../telemetry/index.ts'
-import { type Criticality, DEADLINE_MS_MAX, type Principal } from '../../model/index.ts'
-import { type ActiveOverride, criticalities } from '../../policy/index.ts'
-import type { IncomingRequest, TimedSignal, WireResponse } from '../../base/world/index.ts'
-import type { ServiceContext } from '../../execution/context/index.ts'
-import { PositionSession } from '../../db/positions/index.ts'
+} from '../../telemetry/trace-context.ts'
+import type { Span } from '../../telemetry/tracer.ts'
+import type { Criticality } from '../../model/criticality.ts'
+import { DEADLINE_MS_MAX } from '../../model/limits.ts'
+import type { Principal } from '../../model/principal.ts'
+import type { ActiveOverride } from '../../policy/overrides.ts'
+import { criticalities } from '../../policy/admission.ts'
+import type { IncomingRequest, WireResponse } from '../../base/world/network.ts'
+import type { TimedSignal } from '../../base/world/wait.ts'
+import type { ServiceContext } from '../../execution/context/service-context.ts'
+import { PositionSession } from '../../db/positions/session.ts'
 import type { CallFactory } from '../client/client.ts'
 import { priorityOfTrace, readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import { type Degradation, staleDegradation, worseDegradation } from '../protocol/degraded.ts'

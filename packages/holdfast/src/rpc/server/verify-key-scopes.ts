@@ -5,10 +5,11 @@
  * Rejected: also looking a key up in its earlier scope. During a rolling deploy the old instances
  * would still miss the new rows, and a scope cannot be computed once the principal is not sent.
  */
-import type { Database } from '../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../base/errors/index.ts'
-import { keyScopeOf, type Service } from '../../model/index.ts'
-import { inboxKind, KEY_ORIGINS } from '../../execution/index.ts'
+import type { Database } from '../../db/database.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
+import { keyScopeOf } from '../../model/key-scope.ts'
+import type { Service } from '../../model/service.ts'
+import { inboxKind, KEY_ORIGINS } from '../../execution/inbox-id.ts'
 
 interface ScopeChange {
   readonly command: string

@@ -4,16 +4,12 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  edge,
-  query,
-  service,
-  sql,
-  system,
-  withCalls,
-} from '../../model/index.ts'
+import { command, contract, query } from '../../model/contract.ts'
+import { edge } from '../../model/edge.ts'
+import { service } from '../../model/service.ts'
+import { sql } from '../../model/executor.ts'
+import { system } from '../../model/system.ts'
+import { withCalls } from '../../model/handler.ts'
 import { engines } from '../../../../../test/support/databases.ts'
 import {
   createDatabaseWithTables,

@@ -6,18 +6,18 @@ import {
   command,
   contract,
   event,
-  type Projection,
-  projection,
   query,
-  service,
-  sharded,
-  sql,
-  type SqlExecutor,
-  stream,
-  subscribe,
-  type System,
-  system,
-} from '../../../../../packages/holdfast/src/model/index.ts'
+} from '../../../../../packages/holdfast/src/model/contract.ts'
+import {
+  projection,
+  type Projection,
+} from '../../../../../packages/holdfast/src/model/event-sourcing/projection.ts'
+import { service } from '../../../../../packages/holdfast/src/model/service.ts'
+import { sharded } from '../../../../../packages/holdfast/src/model/sharding/sharding.ts'
+import { sql, type SqlExecutor } from '../../../../../packages/holdfast/src/model/executor.ts'
+import { stream } from '../../../../../packages/holdfast/src/model/event-sourcing/stream.ts'
+import { subscribe } from '../../../../../packages/holdfast/src/model/subscription.ts'
+import { system, type System } from '../../../../../packages/holdfast/src/model/system.ts'
 import { BUCKETS, type WalletSystem } from '../system.ts'
 
 const Owner = z.object({ owner: z.string() })

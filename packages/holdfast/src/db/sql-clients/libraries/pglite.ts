@@ -1,5 +1,5 @@
 /** PGlite. Holdfast can join its transactions, but cannot open them, because a worker cannot share its only connection. */
-import { HoldfastError } from '../../../base/errors/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, method } from '../members.ts'

@@ -12,8 +12,9 @@
  * The latter include the driver's own `rollback to`, which would undo the writes of the connection's next caller.
  * It also refuses those of a checked client inside such a transaction.
  */
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import { processState } from '../../../base/world/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { processState } from '../../../base/world/process-state.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { listControls } from '../control-statements.ts'
 import {

@@ -10,7 +10,7 @@
  *       nested transaction that has ended, which would then commit with the outer one.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { afterMicrotasks } from '../../../base/world/index.ts'
+import { afterMicrotasks } from '../../../base/world/node.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { hasEnding } from '../control-statements.ts'
 import {

@@ -7,18 +7,19 @@
  *   F2. The position's row is locked first, and changes in the handler's transaction.
  *   F3. If the owner has lost commits and issues the version of the position again, that is reported.
  */
-import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
-import type { Transaction } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import { executeTransaction, openExecutor } from '../../../execution/index.ts'
-import type { Follower, HistoryEntry, HistoryPosition } from '../../../model/index.ts'
-import { decodeEvent } from '../streams/index.ts'
-import {
-  createLogger,
-  currentContext,
-  reportError,
-  runInContext,
-} from '../../../telemetry/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { useOf } from '../../../execution/context/use.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { executeTransaction } from '../../../execution/idempotent-transaction.ts'
+import { openExecutor } from '../../../execution/application-executor.ts'
+import type { Follower } from '../../../model/event-sourcing/follower.ts'
+import type { HistoryEntry, HistoryPosition } from '../../../model/event-sourcing/stream-history.ts'
+import { decodeEvent } from '../streams/stored-event.ts'
+import { createLogger } from '../../../telemetry/logger.ts'
+import { currentContext, runInContext } from '../../../telemetry/context.ts'
+import { reportError } from '../../../telemetry/report-error.ts'
 
 /** A follower in a running service. */
 export interface FollowerScope {

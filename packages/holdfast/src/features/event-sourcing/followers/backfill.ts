@@ -8,21 +8,20 @@
  *   B1. The cursor passes an event only after the event has been applied.
  *   B2. A complete backfill costs one statement when an instance starts, and none after that.
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { BackgroundLoop, type StepResult } from '../../../execution/background/background-loop.ts'
 import {
-  BackgroundLoop,
   type BackgroundWorker,
   combineWorkers,
-  startBackgroundOperation,
-  type StepResult,
-} from '../../../execution/background/index.ts'
-import { findDatabaseError } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import type { HistoryPosition } from '../../../model/index.ts'
-import type { CallFactory } from '../../../rpc/index.ts'
-import { errorTypeOf } from '../../../telemetry/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { uuid } from '../../../base/world/index.ts'
+} from '../../../execution/background/background-worker.ts'
+import { startBackgroundOperation } from '../../../execution/background/background-operation.ts'
+import { findDatabaseError } from '../../../db/sqlstate.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import type { HistoryPosition } from '../../../model/event-sourcing/stream-history.ts'
+import type { CallFactory } from '../../../rpc/client/client.ts'
+import { errorTypeOf } from '../../../telemetry/tracer.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { uuid } from '../../../base/world/random.ts'
 import { applyPage, type FollowerScope, positionOf } from './apply.ts'
 import { fetchPage } from './live.ts'
 

@@ -4,14 +4,20 @@
  * A stream has a gap if the backfill has not reached it yet, if the follower leaves out some of its
  * events, or if a message was dropped or skipped.
  */
-import type { Transaction } from '../../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import type { Call, HistoryPage, HistoryPosition, HistoryRequest } from '../../../model/index.ts'
-import { parsePosition, streamIdOf } from '../streams/index.ts'
-import { runWithPrincipal } from '../../../telemetry/index.ts'
-import type { Deadline } from '../../../base/time/index.ts'
-import { parseTimestamp } from '../../../base/world/index.ts'
-import type { DeliveredEvent, Delivery, ServiceHooks } from '../../../execution/context/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import type { Call } from '../../../model/handler.ts'
+import type {
+  HistoryPage,
+  HistoryPosition,
+  HistoryRequest,
+} from '../../../model/event-sourcing/stream-history.ts'
+import { parsePosition, streamIdOf } from '../streams/position.ts'
+import { runWithPrincipal } from '../../../telemetry/context.ts'
+import type { Deadline } from '../../../base/time/deadline.ts'
+import { parseTimestamp } from '../../../base/world/timestamp.ts'
+import type { DeliveredEvent, Delivery } from '../../../execution/context/handler-hooks.ts'
+import type { ServiceHooks } from '../../../execution/context/service-context.ts'
 import { applyPage, applyToStream, type FollowerScope, positionOf } from './apply.ts'
 
 /** Rolls back the transaction of an event that arrived before an earlier one of its stream. */

@@ -1,7 +1,7 @@
 /**
  * The tables that hold the progress of followers (ADR 0057).
  */
-import type { Migration } from '../../../db/index.ts'
+import type { Migration } from '../../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.follower (

@@ -1,16 +1,18 @@
 /**
  * The operator actions on projections, across the shards of a service.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Database, Operator } from '../../../db/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Operator } from '../../../db/audit.ts'
 import {
   type AdminOperations,
   change,
   list,
   onEachDatabase,
   type OperationCall,
-} from '../../../host/index.ts'
-import { type ProjectionId, projectionLabel, type ProjectionStatus } from '../../../model/index.ts'
+} from '../../../host/operation.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import type { ProjectionStatus } from '../../../model/event-sourcing/projection-status.ts'
 import { combineProjectionStatuses } from './combine-statuses.ts'
 import { forgetProjection, rebuildProjection, retryProjection } from './operations.ts'
 import { listProjections } from './status.ts'

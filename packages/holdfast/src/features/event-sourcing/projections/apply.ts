@@ -1,19 +1,18 @@
 /**
  * Runs the code of a projection on stored events, and describes its failures.
  */
-import { confineToTenant } from '../../../execution/auth/index.ts'
-import { type ServiceContext, useOf } from '../../../execution/context/index.ts'
-import { findDatabaseError, type Transaction } from '../../../db/index.ts'
-import {
-  assert,
-  type Code,
-  HoldfastError,
-  isError,
-  isHoldfastError,
-} from '../../../base/errors/index.ts'
-import { type Projection, projectionLabel } from '../../../model/index.ts'
-import { decodeEvent, type EventRow, type StoredEvent } from '../streams/index.ts'
-import { createLogger } from '../../../telemetry/index.ts'
+import { confineToTenant } from '../../../execution/auth/tenancy.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { useOf } from '../../../execution/context/use.ts'
+import { findDatabaseError } from '../../../db/sqlstate.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { Code } from '../../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { isError } from '../../../base/errors/is-error.ts'
+import { type Projection, projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import { decodeEvent, type EventRow, type StoredEvent } from '../streams/stored-event.ts'
+import { createLogger } from '../../../telemetry/logger.ts'
 
 /** Calls `apply` once for each tenant in `rows`. A stream has one tenant, so it stays in order. */
 export async function applyEvents(

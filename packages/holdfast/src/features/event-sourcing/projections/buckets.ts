@@ -12,16 +12,19 @@
  *   P12. While a shard takes part in a move, no version is cleared or built there. A version that
  *        is added meanwhile waits, and so has no rows on either shard.
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { IS_MOVING_SQL, JOIN_MOVE_LOCK } from '../../../db/tables/buckets.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import {
-  IS_MOVING_SQL,
-  JOIN_MOVE_LOCK,
-  type Statement,
-  type Transaction,
-} from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import { type Projection, type ProjectionId, projectionLabel } from '../../../model/index.ts'
-import { type EventRow, placeStream } from '../streams/index.ts'
+  type Projection,
+  type ProjectionId,
+  projectionLabel,
+} from '../../../model/event-sourcing/projection.ts'
+import type { EventRow } from '../streams/stored-event.ts'
+import { placeStream } from '../streams/placement.ts'
 
 /** Keeps the shard from joining a move until the transaction ends (P12). */
 export const PREVENT_JOINING: Statement = {

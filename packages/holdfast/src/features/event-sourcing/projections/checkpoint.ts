@@ -16,14 +16,11 @@
  *
  * Based on the ticks of PgQ (Kreen, PGCon 2009). ADR 0058 has the rejected alternatives.
  */
-import {
-  type Database,
-  IS_MOVING_SQL,
-  type Statement,
-  type Transaction,
-} from '../../../db/index.ts'
-import type { Projection, ProjectionId } from '../../../model/index.ts'
-import { EVENT_COLUMNS, type EventRow } from '../streams/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { IS_MOVING_SQL } from '../../../db/tables/buckets.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { Projection, ProjectionId } from '../../../model/event-sourcing/projection.ts'
+import { EVENT_COLUMNS, type EventRow } from '../streams/stored-event.ts'
 import { NEXT_RETRY_AT, PAGE_BYTES_MAX } from './parked-streams.ts'
 
 /** A locked checkpoint. `generation` and `revision` are decimal numbers. */

@@ -2,8 +2,8 @@
  * The advisory lock that keeps a version from being cleared while a handler's transaction uses it.
  * Shared row locks would not do, because a steady stream of them starves an exclusive request.
  */
-import type { Statement } from '../../../db/index.ts'
-import type { ProjectionId } from '../../../model/index.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { ProjectionId } from '../../../model/event-sourcing/projection.ts'
 
 const KEY = `hashtext('hf.projection:' || $1::text), $2::int`
 

@@ -1,7 +1,8 @@
 /**
  * Combines the states of projections on the shards of a service.
  */
-import { projectionLabel, type ProjectionStatus } from '../../../model/index.ts'
+import { projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import type { ProjectionStatus } from '../../../model/event-sourcing/projection-status.ts'
 import { byNameAndVersion } from './status.ts'
 
 /** A version has the first of these that it has on any shard. */

@@ -9,10 +9,12 @@
  * Invariant P13: a statement that reads a version which is not live returns no rows, if it names one
  * of its tables, or a view, function or table with a policy that leads to one.
  */
-import { type HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import type { Database, Transaction } from '../../../db/index.ts'
-import type { Access } from '../../../execution/context/index.ts'
-import type { Projection, RowMode, Service, HandlerExecutor } from '../../../model/index.ts'
+import { type HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import type { Access } from '../../../execution/context/handler-hooks.ts'
+import type { Projection } from '../../../model/event-sourcing/projection.ts'
+import type { HandlerExecutor, RowMode } from '../../../model/executor.ts'
+import type { Service } from '../../../model/service.ts'
 import { holdLiveVersion, isHeld } from './reader.ts'
 import { quoteTable } from './registration.ts'
 

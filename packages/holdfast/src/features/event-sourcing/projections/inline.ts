@@ -5,10 +5,10 @@
  * events from before the version was live, and from releases that do not declare it. Until it has,
  * handlers do not read that version (P9).
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import type { Database, Transaction } from '../../../db/index.ts'
-import type { Projection } from '../../../model/index.ts'
-import { EVENT_COLUMNS, type EventRow } from '../streams/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import type { Projection } from '../../../model/event-sourcing/projection.ts'
+import { EVENT_COLUMNS, type EventRow } from '../streams/stored-event.ts'
 import { applyEvents, isTimeout, isTransient, projectionFailedError } from './apply.ts'
 import { preventClearing } from './clearing-lock.ts'
 import { ADVANCE_ON_CONFLICT, streamKeyOf } from './positions.ts'

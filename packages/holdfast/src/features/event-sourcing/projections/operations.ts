@@ -1,16 +1,12 @@
 /**
  * The operator's actions on one version of a projection: retry, rebuild and forget.
  */
-import {
-  auditStatement,
-  type Database,
-  type Operator,
-  type Statement,
-  type Transaction,
-  sqlStateOf,
-} from '../../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
+import { auditStatement, type Operator } from '../../../db/audit.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import type { Statement } from '../../../db/connection.ts'
+import { sqlStateOf } from '../../../db/migrations/migration-errors.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
 import { assertNotMoving } from './buckets.ts'
 import { lockForClearing } from './clearing-lock.ts'
 import { retryParked } from './parked-streams.ts'

@@ -9,9 +9,11 @@
  *        `last_version` of its stream's row. Those columns change only under the checkpoint's lock.
  *   P16. A stream is retried only while its shard owns the bucket, because a move does not wait for it.
  */
-import { isHeldSql, isOwnedSql, type Statement, type Transaction } from '../../../db/index.ts'
-import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
-import { EVENT_COLUMNS, type EventRow } from '../streams/index.ts'
+import { isHeldSql, isOwnedSql } from '../../../db/bucket-fence.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import { EVENT_COLUMNS, type EventRow } from '../streams/stored-event.ts'
 import { streamKeyOf, toLatestColumns } from './positions.ts'
 import { isHereSql } from './tables.ts'
 

@@ -4,9 +4,9 @@
  * Invariant P5: the appending transaction and the background projector both advance the position
  * before they apply an event, and its row lock lets only one of them do that.
  */
-import type { Transaction } from '../../../db/index.ts'
-import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
-import type { EventRow } from '../streams/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import type { EventRow } from '../streams/stored-event.ts'
 
 type StreamRef = Pick<EventRow, 'stream' | 'tenant' | 'streamId'>
 

@@ -5,20 +5,22 @@
  * fails. The projection then stops at that event, or parks its stream (`parked-streams.ts`), and
  * retries it with a backoff.
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { findDatabaseError, type Transaction, type TransactionOptions } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import { type Projection, projectionLabel, projectionOperation } from '../../../model/index.ts'
-import type { EventRow } from '../streams/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { findDatabaseError } from '../../../db/sqlstate.ts'
+import type { Transaction, TransactionOptions } from '../../../db/database.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
 import {
-  createLogger,
-  newTrace,
-  type OperationContext,
-  reportError,
-  runInContext,
-} from '../../../telemetry/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { exponentialBackoffMs } from '../../../base/async/index.ts'
+  type Projection,
+  projectionLabel,
+  projectionOperation,
+} from '../../../model/event-sourcing/projection.ts'
+import type { EventRow } from '../streams/stored-event.ts'
+import { createLogger } from '../../../telemetry/logger.ts'
+import { newTrace } from '../../../telemetry/trace-context.ts'
+import { type OperationContext, runInContext } from '../../../telemetry/context.ts'
+import { reportError } from '../../../telemetry/report-error.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { exponentialBackoffMs } from '../../../base/async/exponential-backoff.ts'
 import {
   applyEvents,
   isTimeout,

@@ -9,17 +9,17 @@
  *   P9. An inline version is read only if it includes every committed event.
  *   P14. A response is marked as stale if its handler may have read rows that have stopped changing.
  */
-import type { Transaction } from '../../../db/index.ts'
-import type { Access } from '../../../execution/context/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import type { Access } from '../../../execution/context/handler-hooks.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { invalidDeclaration } from '../../../model/options.ts'
 import {
-  invalidDeclaration,
   type ProjectionId,
   projectionLabel,
   type ProjectionReader,
-  type Service,
-} from '../../../model/index.ts'
-import { currentContext } from '../../../telemetry/index.ts'
+} from '../../../model/event-sourcing/projection.ts'
+import type { Service } from '../../../model/service.ts'
+import { currentContext } from '../../../telemetry/context.ts'
 import { preventClearing } from './clearing-lock.ts'
 import { PARKED_STREAMS } from './parked-streams.ts'
 

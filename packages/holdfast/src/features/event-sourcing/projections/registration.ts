@@ -4,9 +4,14 @@
  * Invariant P7: a version starts on empty tables that no other version has, and its streams,
  * tables and mode never change. Otherwise events would be applied twice or not at all.
  */
-import { type Database, IS_MOVING_SQL, type Transaction } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { type Projection, type ProjectionId, projectionLabel } from '../../../model/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { IS_MOVING_SQL } from '../../../db/tables/buckets.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import {
+  type Projection,
+  type ProjectionId,
+  projectionLabel,
+} from '../../../model/event-sourcing/projection.ts'
 import { PREVENT_JOINING } from './buckets.ts'
 import { retryParked } from './parked-streams.ts'
 

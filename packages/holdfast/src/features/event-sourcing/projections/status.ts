@@ -1,14 +1,14 @@
 /**
  * Reports the progress of a service's projections, for the CLI, the metrics and the console.
  */
-import type { Database } from '../../../db/index.ts'
+import type { Database } from '../../../db/database.ts'
 import {
   type Projection,
   type ProjectionId,
   projectionLabel,
-  type Service,
-} from '../../../model/index.ts'
-import type { ProjectionStatus } from '../../../model/index.ts'
+} from '../../../model/event-sourcing/projection.ts'
+import type { Service } from '../../../model/service.ts'
+import type { ProjectionStatus } from '../../../model/event-sourcing/projection-status.ts'
 import { PARKED_STREAMS } from './parked-streams.ts'
 import { behindMs, chooseVersion, type LiveVersion } from './reader.ts'
 

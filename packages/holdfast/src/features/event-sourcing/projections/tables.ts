@@ -4,7 +4,8 @@
  * The queries are functions so that they carry their own planner settings. They also run in the
  * application's transactions, where a sequential scan or a sort would read the whole history.
  */
-import { BUCKET_COLUMN, WRONG_SHARD_SQLSTATE, type Migration } from '../../../db/index.ts'
+import { BUCKET_COLUMN, WRONG_SHARD_SQLSTATE } from '../../../db/tables/buckets.ts'
+import type { Migration } from '../../../db/migrations/migration.ts'
 
 const INDEX_SCANS_ONLY = `set enable_seqscan = off set enable_bitmapscan = off set enable_sort = off
 set enable_hashjoin = off set enable_mergejoin = off set jit = off`

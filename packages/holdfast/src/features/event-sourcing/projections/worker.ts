@@ -5,9 +5,10 @@
  * next batch. Each version runs its batches on its own, so a rebuild or a slow projection does not
  * stall the others. It ignores versions that its release does not declare.
  */
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { BackgroundLoop, type BackgroundWorker } from '../../../execution/background/index.ts'
-import { type ProjectionId, projectionLabel } from '../../../model/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { BackgroundLoop } from '../../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../../execution/background/background-worker.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
 import { DUE_AT, isOneOf } from './checkpoint.ts'
 import { onAppended } from './inline.ts'
 import { type BatchResult, Projector } from './projector.ts'

@@ -2,15 +2,15 @@
  * Builds the `streams` object of a handler. Its functions act for the current operation, wherever
  * they are called.
  */
-import type { Transaction } from '../../../db/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import type { HistoryRequest } from '../../../model/event-sourcing/stream-history.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
 import type {
-  HistoryRequest,
-  Stream,
   StreamFeed,
   StreamReader,
   StreamWriter,
-} from '../../../model/index.ts'
-import { captureContext } from '../../../telemetry/index.ts'
+} from '../../../model/event-sourcing/stream-client.ts'
+import { captureContext } from '../../../telemetry/context.ts'
 import { readFeed } from './feed.ts'
 import type { StreamScope } from './placement.ts'
 import { Reader } from './reader.ts'

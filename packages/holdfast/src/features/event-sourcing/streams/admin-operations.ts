@@ -2,7 +2,8 @@
  * The operator actions that read streams. A read-only token receives no payloads or states,
  * and cannot list streams, because an ID can be an email address.
  */
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import {
   listStreams,
   showEvents,
@@ -12,14 +13,9 @@ import {
   type StreamStateView,
   type StreamSummary,
 } from './operations.ts'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import {
-  type AdminOperations,
-  list,
-  type OperationCall,
-  type Parameters,
-  read,
-} from '../../../host/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { type AdminOperations, list, type OperationCall, read } from '../../../host/operation.ts'
+import type { Parameters } from '../../../host/parameters.ts'
 
 /** The result of each operation. */
 export interface StreamResults {

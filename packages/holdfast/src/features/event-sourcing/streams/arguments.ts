@@ -1,16 +1,14 @@
 /**
  * Checks the arguments of `streams` methods, and confines each call to the principal's tenant.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import {
-  describeUnknownOption,
-  entryPointOf,
-  type Service,
-  type Stream,
-} from '../../../model/index.ts'
-import { UnstorableEventError } from '../../../execution/outbox/index.ts'
-import { unstorable } from '../../../model/serialization/index.ts'
-import { currentContext } from '../../../telemetry/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { describeUnknownOption } from '../../../model/options.ts'
+import { entryPointOf } from '../../../model/tenancy.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import { UnstorableEventError } from '../../../execution/outbox/emit-buffer.ts'
+import { unstorable } from '../../../model/serialization/encoder.ts'
+import { currentContext } from '../../../telemetry/context.ts'
 import { assertInBucket, type StreamScope } from './placement.ts'
 import type { StreamKey } from './stored-event.ts'
 

@@ -8,8 +8,9 @@
  *       that an upcaster or the schema drops, and that `redact` therefore does not know.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import { partitionOf } from '../../../execution/outbox/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { partitionOf } from '../../../execution/outbox/partition.ts'
 import { orderingKeyOf } from './position.ts'
 import { invalidUse } from './arguments.ts'
 import { checkEvent } from './new-event.ts'

@@ -9,17 +9,17 @@
  *   H2. A caller receives only payloads of the events that it subscribes to.
  *   H3. A request that has a tenant receives only that tenant's events.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { entryPointOf } from '../../../model/tenancy.ts'
 import {
-  entryPointOf,
   type HistoryEntry,
   type HistoryPage,
   type HistoryRequest,
   isHistoryQuery,
-  type Service,
-  type Stream,
-} from '../../../model/index.ts'
-import { currentContext } from '../../../telemetry/index.ts'
+} from '../../../model/event-sourcing/stream-history.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import { currentContext } from '../../../telemetry/context.ts'
 import { currentTenant, invalidUse } from './arguments.ts'
 import { PAGE_BYTES_MAX, type StreamTransaction } from './store.ts'
 import { EVENT_COLUMNS, type EventRow } from './stored-event.ts'

@@ -1,8 +1,10 @@
 /**
  * Computes the state of a stream from its snapshot and its events, one page at a time.
  */
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import type { Stream, StreamState } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import type { StreamState } from '../../../model/event-sourcing/stream-client.ts'
 import { decodeSnapshot, fingerprintOf } from './snapshot.ts'
 import { type PageRow, readPage, type StreamTransaction, VERSION_MAX } from './store.ts'
 import { decodeEvent, type StreamKey } from './stored-event.ts'

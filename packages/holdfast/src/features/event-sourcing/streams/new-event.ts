@@ -1,9 +1,9 @@
 /**
  * Validates an event that is about to be stored in a stream.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { prepareEvent } from '../../../execution/outbox/index.ts'
-import type { PendingEvent } from '../../../execution/context/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { prepareEvent } from '../../../execution/outbox/emit-buffer.ts'
+import type { PendingEvent } from '../../../execution/context/pending-event.ts'
 import { invalidUse } from './arguments.ts'
 import type { StreamKey } from './stored-event.ts'
 

@@ -2,10 +2,11 @@
  * Lets an operator look at streams, through the admin API. An operator can reach every tenant.
  */
 import { inspect, isDeepStrictEqual } from 'node:util'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import type { Transaction } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Service, Stream } from '../../../model/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
 import { fold } from './fold.ts'
 import { placeStream } from './placement.ts'
 import { readPage } from './store.ts'

@@ -4,8 +4,9 @@
  * Invariant B1: a stream's bucket depends only on its ID and tenant, and only a transaction of that
  * bucket can use it. Two shards therefore never have different streams with the same key.
  */
-import type { Placement, ServiceContext, ShardRouter } from '../../../execution/context/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
+import type { Placement, ShardRouter } from '../../../execution/context/shards.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import type { StreamKey } from './stored-event.ts'
 
 /** The part of a service's context that decides which streams an operation may use. */

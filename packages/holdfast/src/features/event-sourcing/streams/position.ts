@@ -2,7 +2,7 @@
  * How a message names its event's place in a stream. Its ordering key identifies the stream. Its
  * position is the version, followed by a colon and the percent-encoded tenant if there is one.
  */
-import { qualifyId } from '../../../execution/auth/index.ts'
+import { qualifyId } from '../../../execution/auth/tenant-id.ts'
 
 /**
  * Returns the ordering key of a stream's events, such as `a1` or `@acme/a1`. It includes the tenant,

@@ -1,8 +1,9 @@
 /**
  * Reads streams without locking them. This is the `streams` object of a query.
  */
-import { InvalidTokenError } from '../../../base/errors/index.ts'
-import type { Stream, StreamState } from '../../../model/index.ts'
+import { InvalidTokenError } from '../../../base/errors/error.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import type { StreamState } from '../../../model/event-sourcing/stream-client.ts'
 import { checkInteger, checkOptions, keyOf } from './arguments.ts'
 import type { StreamScope } from './placement.ts'
 import { foldAndCheck } from './snapshot-check.ts'

@@ -5,8 +5,8 @@
  * miss an append that is still buffered, undo an earlier one that was sent after the savepoint, and
  * release a lock unnoticed.
  */
-import { isRollbackToSavepoint } from '../../../db/index.ts'
-import type { HandlerExecutor } from '../../../model/index.ts'
+import { isRollbackToSavepoint } from '../../../db/transaction.ts'
+import type { HandlerExecutor } from '../../../model/executor.ts'
 import type { Writer } from './writer.ts'
 
 /** A false match only sends the appends earlier. */

@@ -5,10 +5,10 @@
  * the sample of the next process could consist of correct ones, while others are still stale.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { findDatabaseError } from '../../../db/index.ts'
-import type { Stream } from '../../../model/index.ts'
-import { reportError } from '../../../telemetry/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { findDatabaseError } from '../../../db/sqlstate.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import { reportError } from '../../../telemetry/report-error.ts'
 import { fold, type Folded, type FoldOptions } from './fold.ts'
 import type { StreamScope } from './placement.ts'
 import { keyParams, readPage, type StreamTransaction } from './store.ts'

@@ -9,10 +9,12 @@
  */
 import { createHash } from 'node:crypto'
 import { inspect, isDeepStrictEqual } from 'node:util'
-import type { Statement } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { describeIssues, type Stream } from '../../../model/index.ts'
-import { serialize, validate } from '../../../model/serialization/index.ts'
+import type { Statement } from '../../../db/connection.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { describeIssues } from '../../../model/schema.ts'
+import type { Stream } from '../../../model/event-sourcing/stream.ts'
+import { serialize } from '../../../model/serialization/serialize.ts'
+import { validate } from '../../../model/serialization/validate.ts'
 import { keyParams } from './store.ts'
 import type { StreamKey } from './stored-event.ts'
 

@@ -2,8 +2,10 @@
  * The statements that read and write streams. Each one names the tenant, so none can reach another
  * tenant's stream.
  */
-import { sqlTag, type Statement, type Transaction } from '../../../db/index.ts'
-import { formatTimestamp } from '../../../base/world/index.ts'
+import { sqlTag } from '../../../db/statement-tags.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { formatTimestamp } from '../../../base/world/timestamp.ts'
 import type { EventRow, StreamKey } from './stored-event.ts'
 
 /** The part of a transaction that streams use. */

@@ -3,10 +3,11 @@
  *
  * An erasure rewrites payloads in place, so a reader needs no special case for erased data.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { describeIssues, type DeclaredEvent, type Stream } from '../../../model/index.ts'
-import { andThen, toSchemaInput, validate } from '../../../model/serialization/index.ts'
-import { toDate } from '../../../base/world/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { describeIssues } from '../../../model/schema.ts'
+import type { DeclaredEvent, Stream } from '../../../model/event-sourcing/stream.ts'
+import { andThen, toSchemaInput, validate } from '../../../model/serialization/validate.ts'
+import { toDate } from '../../../base/world/timestamp.ts'
 
 /** Identifies one stream. `tenant` is empty in a service without tenancy. */
 export interface StreamKey {

@@ -1,7 +1,8 @@
 /**
  * The tables of event-sourced streams (ADR 0057 and 0064).
  */
-import { BUCKET_COLUMN, type Migration } from '../../../db/index.ts'
+import { BUCKET_COLUMN } from '../../../db/tables/buckets.ts'
+import type { Migration } from '../../../db/migrations/migration.ts'
 
 const INITIAL = `
 create table hf.stream (

@@ -1,8 +1,9 @@
 /**
  * Helps the statements of this folder to read a bounded number of rows.
  */
-import { type Database, queryAllByIndex } from '../../../db/index.ts'
-import { selectStoredNames } from '../../../execution/work/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { queryAllByIndex } from '../../../db/planner-settings.ts'
+import { selectStoredNames } from '../../../execution/work/orphans.ts'
 import { type Bind, buildStatement } from '../selection.ts'
 
 const OPTIONS = { isAtomic: true, timeoutMs: 15_000 }

@@ -1,8 +1,9 @@
 /**
  * Turns the stored statistics, and a sample of what has arrived since, into the points of charts.
  */
-import { assert } from '../../../base/errors/index.ts'
-import { type Database, epochMs } from '../../../db/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { Database } from '../../../db/database.ts'
+import { epochMs } from '../../../db/sql-times.ts'
 import { addCounts, type BoundedCount, selectNames, selectRows } from './bounded-reads.ts'
 import {
   addTo,

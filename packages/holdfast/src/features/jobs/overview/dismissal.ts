@@ -3,11 +3,13 @@
  *
  * It only sets the mark of `IS_DISMISSED_SQL`. A group is dismissed under G1 to G3 of `group-repair.ts`.
  */
-import { usageError } from '../../../base/errors/index.ts'
-import { auditStatement, type Database, isHeldSql, isOwnedSql } from '../../../db/index.ts'
-import { uuid } from '../../../base/world/index.ts'
-import { onEachDatabase, type OperationCall } from '../../../host/index.ts'
-import { WORKFLOW_JOB_PREFIX } from '../../../model/index.ts'
+import { usageError } from '../../../base/errors/error.ts'
+import { auditStatement } from '../../../db/audit.ts'
+import type { Database } from '../../../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../../../db/bucket-fence.ts'
+import { uuid } from '../../../base/world/random.ts'
+import { onEachDatabase, type OperationCall } from '../../../host/operation.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../../model/jobs/job.ts'
 import { IN_ERROR_INDEX, IS_DISMISSED_SQL, IS_UNRESOLVED_SQL } from '../failures.ts'
 import { isJobId } from '../filter.ts'
 import { type Bind, buildStatement } from '../selection.ts'

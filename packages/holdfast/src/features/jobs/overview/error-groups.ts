@@ -2,7 +2,10 @@
  * Counts and groups the jobs and runs that have an unresolved error (ADR 0129). Nothing is stored about a group, so it
  * shrinks with each repair, and keeps no text that `erase` would have to find.
  */
-import { type Database, epochMs, isOwnedSql, OPTIMIZATION_FENCE } from '../../../db/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { epochMs } from '../../../db/sql-times.ts'
+import { isOwnedSql } from '../../../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../../../db/planner-hints.ts'
 import { ERROR_STATES, type ErrorState, IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
 import { type Bind, ENDED_AT_SQL } from '../selection.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'

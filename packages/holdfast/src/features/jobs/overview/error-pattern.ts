@@ -2,7 +2,7 @@
  * Reduces an error's text to the pattern by which errors are grouped. It is SQL, so that a repair can check a row's
  * group again under its lock.
  */
-import type { Database } from '../../../db/index.ts'
+import type { Database } from '../../../db/database.ts'
 import { selectRows } from './bounded-reads.ts'
 
 const BEFORE_STATUS =

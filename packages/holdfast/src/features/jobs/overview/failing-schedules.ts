@@ -1,7 +1,8 @@
 /**
  * Counts the schedules that cannot be evaluated, or whose last slot has an unresolved error.
  */
-import { type Database, isOwnedSql } from '../../../db/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { isOwnedSql } from '../../../db/bucket-fence.ts'
 import { SCHEDULE_ERROR_SQL } from '../schedule-store.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
 

@@ -8,11 +8,11 @@
  *   G2. The rule of every repair applies (`../risks.ts`).
  *   G3. The group and G1 are checked again under the lock of each row.
  */
-import { usageError } from '../../../base/errors/index.ts'
-import { auditStatement } from '../../../db/index.ts'
-import { breakerThresholds } from '../../../execution/work/index.ts'
-import type { OperationCall } from '../../../host/index.ts'
-import type { Risk } from '../../../model/index.ts'
+import { usageError } from '../../../base/errors/error.ts'
+import { auditStatement } from '../../../db/audit.ts'
+import { breakerThresholds } from '../../../execution/work/measure.ts'
+import type { OperationCall } from '../../../host/operation.ts'
+import type { Risk } from '../../../model/jobs/work-filter.ts'
 import { type Candidate, changeBatch, decisionSql, REFUSALS } from '../changes.ts'
 import type { JobParent } from '../enqueue.ts'
 import {

@@ -1,8 +1,9 @@
 /**
  * Measures the failures on which the generated alerts fire (ADR 0130).
  */
-import { type Database, isOwnedSql } from '../../../db/index.ts'
-import type { FailureCounts } from '../../../host/metrics/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { isOwnedSql } from '../../../db/bucket-fence.ts'
+import type { FailureCounts } from '../../../host/metrics/snapshot.ts'
 import { IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
 import { ENDED_AT_SQL } from '../selection.ts'
 import { selectNames, selectRows } from './bounded-reads.ts'

@@ -4,17 +4,18 @@
  * What is wrong comes from the rows of the work, and only charts and trends come from the statistics. `queue` is a
  * stored name: that of a job, `workflow:NAME` or `@SCHEDULE`. Only a `message` is a payload.
  */
-import type { Database } from '../../../db/index.ts'
-import { findOrphanedWork, measureQueues, ORPHAN_SCAN_ROWS } from '../../../execution/work/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { findOrphanedWork, ORPHAN_SCAN_ROWS } from '../../../execution/work/orphans.ts'
+import { measureQueues } from '../../../execution/work/measure.ts'
 import {
   type AdminOperations,
   change,
   list,
-  listPausedTargets,
   onEachDatabase,
   type OperationCall,
   read,
-} from '../../../host/index.ts'
+} from '../../../host/operation.ts'
+import { listPausedTargets } from '../../../host/overrides/operations.ts'
 import type { ErrorState } from '../failures.ts'
 import { JOB_ORPHANS } from '../orphans.ts'
 import { storedTargetOf } from '../wait-facts.ts'

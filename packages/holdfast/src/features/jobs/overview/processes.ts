@@ -1,8 +1,10 @@
 /**
  * Records the live workers and their deploys. They are only shown: `../live-workers.ts` decides what is orphaned.
  */
-import { type Database, epochMs, IS_UNRECORDED_SQL } from '../../../db/index.ts'
-import { ORPHAN_CUTOFF_SQL } from '../../../execution/work/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { epochMs } from '../../../db/sql-times.ts'
+import { IS_UNRECORDED_SQL } from '../../../db/emptied-schema.ts'
+import { ORPHAN_CUTOFF_SQL } from '../../../execution/work/orphans.ts'
 import { selectRows } from './bounded-reads.ts'
 
 /** A process that runs jobs. Times are milliseconds since the Unix epoch. */

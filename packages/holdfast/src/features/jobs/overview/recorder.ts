@@ -7,20 +7,19 @@
  *   R2. Nothing is added twice. A write that fails is not repeated, so it loses its counts, as a crash does.
  *   R3. The periods of the stored samples do not overlap, however many workers there are.
  */
-import { assert } from '../../../base/errors/index.ts'
-import { uuid } from '../../../base/world/index.ts'
-import {
-  atMs,
-  epochMs,
-  IS_UNRECORDED_SQL,
-  queryWithRelaySettings,
-  sqlTag,
-  type Statement,
-} from '../../../db/index.ts'
-import { BackgroundLoop, type BackgroundWorker } from '../../../execution/background/index.ts'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { HEARTBEAT_MS, selectStoredNames } from '../../../execution/work/index.ts'
-import type { Job, Rows } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { uuid } from '../../../base/world/random.ts'
+import { atMs, epochMs } from '../../../db/sql-times.ts'
+import { IS_UNRECORDED_SQL } from '../../../db/emptied-schema.ts'
+import { queryWithRelaySettings } from '../../../db/planner-settings.ts'
+import { sqlTag } from '../../../db/statement-tags.ts'
+import type { Statement } from '../../../db/connection.ts'
+import { BackgroundLoop } from '../../../execution/background/background-loop.ts'
+import type { BackgroundWorker } from '../../../execution/background/background-worker.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { HEARTBEAT_MS, selectStoredNames } from '../../../execution/work/orphans.ts'
+import type { Job } from '../../../model/jobs/job.ts'
+import type { Rows } from '../../../model/executor.ts'
 import { binOf, type Counter, increment, IntervalSet, PERIODS } from './intervals.ts'
 import { RECORD_DEPLOY, RECORD_PROCESS } from './processes.ts'
 import { takeSample, toObservations } from './sample.ts'

@@ -2,8 +2,11 @@
  * Counts the arrivals since a time, and the backlog, from the rows themselves. It therefore sees what any process or
  * SQL has enqueued. Workers store their samples, and the console takes its own for the time since the last stored one.
  */
-import { atMs, type Database, epochMs, RANK_SQL, sqlTag } from '../../../db/index.ts'
-import { JOB_STATUSES } from '../../../model/index.ts'
+import { atMs, epochMs } from '../../../db/sql-times.ts'
+import type { Database } from '../../../db/database.ts'
+import { RANK_SQL } from '../../../db/tables/work.ts'
+import { sqlTag } from '../../../db/statement-tags.ts'
+import { JOB_STATUSES } from '../../../model/jobs/job-client.ts'
 import type { Bind } from '../selection.ts'
 import { IN_CREATED_INDEX } from '../tables.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'

@@ -9,9 +9,9 @@
  *       they expire, because they contain keys.
  *   L4. Keys are written only to the service's own database, and never to telemetry or logs.
  */
-import type { Database } from '../../../db/index.ts'
-import type { World } from '../../../base/world/index.ts'
-import type { ShardRate } from '../../../model/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { World } from '../../../base/world/world.ts'
+import type { ShardRate } from '../../../model/sharding/shard-rate.ts'
 import { FrequentKeys } from './frequent-keys.ts'
 import { deleteExpiredLoad, LOAD_RETENTION_MS, SAMPLE_MS, writeLoad } from './load-store.ts'
 

@@ -3,8 +3,8 @@
  *
  * All times come from the database's clock, so the clocks of the instances do not matter.
  */
-import type { Database } from '../../../db/index.ts'
-import type { Rows } from '../../../model/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Rows } from '../../../model/executor.ts'
 import type { KeyLoad } from './frequent-keys.ts'
 
 /** How long an instance collects one sample. */

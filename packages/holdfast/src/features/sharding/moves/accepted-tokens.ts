@@ -2,7 +2,7 @@
  * Raises the target's fencing tokens (`acceptToken`) to those of the source. Otherwise a leader that
  * was already rejected for a key could write to it again after the key has moved.
  */
-import type { Transaction } from '../../../db/index.ts'
+import type { Transaction } from '../../../db/database.ts'
 
 /** The highest token that a shard has accepted from a leader. */
 export interface AcceptedToken {

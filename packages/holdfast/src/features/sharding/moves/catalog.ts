@@ -1,8 +1,10 @@
 /**
  * Reads what a move needs to know about a shard's server, role and tables.
  */
-import { featureScope, type Transaction } from '../../../db/index.ts'
-import { type BucketTable, IS_SERVICE_RELATION_SQL, MOVED_FEATURES } from '../routing/index.ts'
+import { featureScope } from '../../../db/migrations/framework-migrations.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { type BucketTable, MOVED_FEATURES } from '../routing/bucket-tables.ts'
+import { IS_SERVICE_RELATION_SQL } from '../routing/service-relations.ts'
 import { hasGrantToSkipTriggers } from './statement-options.ts'
 
 /** All names are quoted for SQL. */

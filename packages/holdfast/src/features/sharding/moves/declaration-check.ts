@@ -4,15 +4,12 @@
  * The mover may run from another release than the service. With another bucket function it would
  * move and delete the wrong rows, and with fewer tables it would leave rows behind.
  */
-import { assert } from '../../../base/errors/index.ts'
-import type { Executor } from '../../../db/index.ts'
-import type { Sharding } from '../../../model/index.ts'
-import {
-  findKeyColumnProblems,
-  findUndeclaredTables,
-  FRAMEWORK_TABLES,
-  SERVICE_ROLES_SQL,
-} from '../routing/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { Executor } from '../../../db/connection.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import { findKeyColumnProblems, findUndeclaredTables } from '../routing/table-check.ts'
+import { FRAMEWORK_TABLES } from '../routing/bucket-tables.ts'
+import { SERVICE_ROLES_SQL } from '../routing/service-relations.ts'
 import { MoveAborted, refusal } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
 

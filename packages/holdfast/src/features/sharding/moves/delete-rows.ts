@@ -5,8 +5,11 @@
  * transaction behind a fence. An UPDATE or a VACUUM FULL can move rows out of the ranges that are
  * still to be read, so the passes are repeated until one snapshot of all tables has no such row.
  */
-import { excludeMigrations, JOIN_MOVE_LOCK, type Transaction } from '../../../db/index.ts'
-import { type BucketTable, readOwnership } from '../routing/index.ts'
+import { excludeMigrations } from '../../../db/migrations/migrate.ts'
+import { JOIN_MOVE_LOCK } from '../../../db/tables/buckets.ts'
+import type { Transaction } from '../../../db/database.ts'
+import type { BucketTable } from '../routing/bucket-tables.ts'
+import { readOwnership } from '../routing/ownership.ts'
 import { inBuckets, readTables, type Table } from './catalog.ts'
 import { MoverStopped, onShard, refusal } from './errors.ts'
 import type { MoveRun } from './move-run.ts'

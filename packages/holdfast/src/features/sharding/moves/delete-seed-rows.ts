@@ -2,7 +2,7 @@
  * Deletes the target's own copies of the buckets' seed rows (`routing/seed-rows.ts`), which the
  * source's rows replace.
  */
-import { isSeedRow } from '../routing/index.ts'
+import { isSeedRow } from '../routing/seed-rows.ts'
 import { inBuckets, readTables } from './catalog.ts'
 import type { MoveRun } from './move-run.ts'
 import { markAsMove, pinSettings, SCAN_TIMEOUT_MS, skipTriggers } from './statement-options.ts'

@@ -1,7 +1,8 @@
 /**
  * The ways in which a move or one of its steps ends early.
  */
-import { HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { isError } from '../../../base/errors/is-error.ts'
 
 /** Ends a step that no retry can complete. The move is reverted, with the message as its `error`. */
 export class MoveAborted extends Error {}

@@ -4,9 +4,10 @@
  * A row travels as its text form, which PostgreSQL reads back exactly. The target inserts everything
  * in one transaction, so it has all the rows or none. The mover holds one batch at a time.
  */
-import { OPTIMIZATION_FENCE, type Transaction } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import type { Deadline } from '../../../base/time/index.ts'
+import { OPTIMIZATION_FENCE } from '../../../db/planner-hints.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import type { Deadline } from '../../../base/time/deadline.ts'
 import { inBuckets, readTables, type Table } from './catalog.ts'
 import { deleteRows } from './delete-rows.ts'
 import { describeError } from './errors.ts'

@@ -18,12 +18,12 @@
  *   L4. That transaction also reads the seal's marker. A subscription commits asynchronously, so a
  *       crash can undo changes that the mover has seen, and L2 misses the crash of a single backend.
  */
-import type { Transaction } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { lockBuckets } from '../routing/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { sleep } from '../../../base/world/index.ts'
-import { exponentialBackoffMs } from '../../../base/async/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { lockBuckets } from '../routing/ownership.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { sleep } from '../../../base/world/wait.ts'
+import { exponentialBackoffMs } from '../../../base/async/exponential-backoff.ts'
 import { readTables } from './catalog.ts'
 import { MoveAborted, onShard } from './errors.ts'
 import { reproduceCopyError } from './held-copy.ts'

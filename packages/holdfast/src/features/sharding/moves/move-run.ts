@@ -1,11 +1,12 @@
 /**
  * What the steps of a move share, and the interface of the two copy methods.
  */
-import type { Transaction } from '../../../db/index.ts'
-import type { Service, Sharding } from '../../../model/index.ts'
-import type { BucketTable } from '../routing/index.ts'
-import type { Deadline } from '../../../base/time/index.ts'
-import type { World } from '../../../base/world/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import type { BucketTable } from '../routing/bucket-tables.ts'
+import type { Deadline } from '../../../base/time/deadline.ts'
+import type { World } from '../../../base/world/world.ts'
 import type { MoveProgress, MoveScope, StoredMove } from './move-store.ts'
 import type { Parties } from './ownership-transfer.ts'
 

@@ -5,10 +5,11 @@
  *   R1. A step runs only after `hf.move` has recorded it. So either a revert or the cut-over starts first.
  *   R2. A cut-over that has started is repeated until it has either succeeded or thrown `MoveAborted`.
  */
-import type { Database } from '../../../db/index.ts'
-import { type Code, isHoldfastError } from '../../../base/errors/index.ts'
-import { Wakeup } from '../../../base/async/index.ts'
-import { sleep } from '../../../base/world/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Code } from '../../../base/errors/code.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import { Wakeup } from '../../../base/async/wakeup.ts'
+import { sleep } from '../../../base/world/wait.ts'
 import { describeError, MoveAborted, MoverStopped } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
 import { finishMove, type MoveProgress, saveHeartbeat } from './move-store.ts'

@@ -2,8 +2,9 @@
  * The records of moves in the directory's database. They reserve buckets and show progress. The
  * shards decide what happens to the data.
  */
-import type { Executor } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
+import type { Executor } from '../../../db/connection.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import type { Move, MoveStep } from './move.ts'
 
 /** The fields of a move that a mover measures. */

@@ -1,9 +1,9 @@
 /**
  * The interface for moving buckets between the shards of a service (ADR 0061).
  */
-import type { Database } from '../../../db/index.ts'
-import type { Service } from '../../../model/index.ts'
-import type { World } from '../../../base/world/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Service } from '../../../model/service.ts'
+import type { World } from '../../../base/world/world.ts'
 
 /**
  * How rows reach the target. `'logical'` uses PostgreSQL's logical replication and pauses the

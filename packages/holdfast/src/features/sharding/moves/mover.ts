@@ -1,8 +1,10 @@
 /**
  * Creates the mover, through which operators start, resume and revert moves.
  */
-import { auditStatement, SERVICE_BUCKET, type Statement } from '../../../db/index.ts'
-import { randomHex } from '../../../base/world/index.ts'
+import { auditStatement } from '../../../db/audit.ts'
+import { SERVICE_BUCKET } from '../../../db/tables/buckets.ts'
+import type { Statement } from '../../../db/connection.ts'
+import { randomHex } from '../../../base/world/random.ts'
 import { assertSameBuckets } from './declaration-check.ts'
 import { deleteLeftovers } from './delete-rows.ts'
 import { refusal } from './errors.ts'

@@ -15,17 +15,15 @@
  *
  * Based on Vitess's SwitchTraffic and Citus's shard transfer (ADR 0061).
  */
-import type { Database, Transaction } from '../../../db/index.ts'
-import { assert } from '../../../base/errors/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { addBindings, deleteHeldBindings, readHeldBindings } from '../routing/key-bindings.ts'
 import {
-  addBindings,
   type BucketState,
-  deleteHeldBindings,
   publishRoutes,
-  readHeldBindings,
   readOwnership,
   writeOwnership,
-} from '../routing/index.ts'
+} from '../routing/ownership.ts'
 import { onShard } from './errors.ts'
 import type { MoveIdentity, Part, Participant, Phase } from './participant.ts'
 import { holdEvents, releaseEvents } from './pending-events.ts'

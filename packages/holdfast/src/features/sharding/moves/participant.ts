@@ -14,12 +14,8 @@
  *
  * The lock is advisory because a transaction that has locked a row cannot create a replication slot.
  */
-import {
-  type Database,
-  excludeMigrations,
-  type Transaction,
-  type TransactionOptions,
-} from '../../../db/index.ts'
+import type { Database, Transaction, TransactionOptions } from '../../../db/database.ts'
+import { excludeMigrations } from '../../../db/migrations/migrate.ts'
 import { COLUMNS_HASH_SQL, SCHEMA_VERSION_SQL, SERVER_START_SQL } from './catalog.ts'
 import { MoveAborted, MoverStopped, onShard } from './errors.ts'
 import type { MoverShard } from './move.ts'

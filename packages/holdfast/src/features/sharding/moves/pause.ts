@@ -4,11 +4,11 @@
  * While the mover waits for a bucket's lock, new writes queue behind it. It therefore gives up
  * quickly if a long transaction has the lock, lets the queue drain, and tries again with a longer timeout.
  */
-import type { TransactionOptions } from '../../../db/index.ts'
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { sleep } from '../../../base/world/index.ts'
-import { exponentialBackoffMs } from '../../../base/async/index.ts'
+import type { TransactionOptions } from '../../../db/database.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { sleep } from '../../../base/world/wait.ts'
+import { exponentialBackoffMs } from '../../../base/async/exponential-backoff.ts'
 import type { MoveRun } from './move-run.ts'
 
 const ATTEMPTS_MAX = 12

@@ -15,10 +15,12 @@
  *   E4. The rows keep the columns that a newer version of Holdfast has added.
  *   E5. An ordering key can span buckets, so both sides decide again which of its waiting events is first.
  */
-import type { Statement, Transaction } from '../../../db/index.ts'
-import { hasKeySql, lockEdgesSql, readyFirstEvents } from '../../../execution/outbox/index.ts'
-import type { Service, Sharding } from '../../../model/index.ts'
-import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/index.ts'
+import type { Statement } from '../../../db/connection.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { hasKeySql, lockEdgesSql, readyFirstEvents } from '../../../execution/outbox/waiting.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/bucket-tables.ts'
 import type { MoveScope } from './move-store.ts'
 
 const HOLDING_TABLES: Readonly<Record<string, string>> = {

@@ -1,16 +1,15 @@
 /**
  * Checks a move before anything is recorded or copied, and chooses its method.
  */
-import type { Database, Transaction } from '../../../db/index.ts'
-import { assertKnownOptions, type Service, type Sharding } from '../../../model/index.ts'
-import {
-  type BucketTable,
-  findKeyColumnProblems,
-  findUnassignedProblems,
-  isSeedRow,
-  readDirectory,
-  readOwnership,
-} from '../routing/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { assertKnownOptions } from '../../../model/options.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import type { BucketTable } from '../routing/bucket-tables.ts'
+import { findKeyColumnProblems } from '../routing/table-check.ts'
+import { findUnassignedProblems } from '../routing/unassigned.ts'
+import { isSeedRow } from '../routing/seed-rows.ts'
+import { readDirectory, readOwnership } from '../routing/ownership.ts'
 import { inBuckets, readServer, readTables, SCHEMA_VERSION_SQL } from './catalog.ts'
 import { assertSameBuckets, findUnknownTables } from './declaration-check.ts'
 import { describeError, refusal } from './errors.ts'

@@ -10,10 +10,11 @@
  *   V4. The verification holds projections back, and never waits for them. Its pause makes requests
  *       wait with their connections, so a projector might not get one.
  */
-import type { Database, Transaction } from '../../../db/index.ts'
-import { type ProjectionId, projectionLabel, type Service } from '../../../model/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { sleep } from '../../../base/world/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { type ProjectionId, projectionLabel } from '../../../model/event-sourcing/projection.ts'
+import type { Service } from '../../../model/service.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { sleep } from '../../../base/world/wait.ts'
 import { MoveAborted, onShard } from './errors.ts'
 import type { MoveRun } from './move-run.ts'
 import { until } from './pause.ts'

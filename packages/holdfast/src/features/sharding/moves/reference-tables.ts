@@ -6,9 +6,9 @@
  * move if a sharded table references the table or the service has no such data, and is otherwise a
  * warning.
  */
-import type { Transaction } from '../../../db/index.ts'
-import type { Service } from '../../../model/index.ts'
-import { quoteTable } from '../routing/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import type { Service } from '../../../model/service.ts'
+import { quoteTable } from '../routing/bucket-tables.ts'
 import type { MoveCheck } from './move.ts'
 import type { ShardTables } from './row-problems.ts'
 import { pinSettings, SCAN } from './statement-options.ts'

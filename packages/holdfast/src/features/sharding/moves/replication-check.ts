@@ -1,7 +1,7 @@
 /**
  * Checks the connection that the target's server opens to the source in a logical move.
  */
-import type { Transaction } from '../../../db/index.ts'
+import type { Transaction } from '../../../db/database.ts'
 import { MoveAborted } from './errors.ts'
 import type { MoverShard } from './move.ts'
 import { createSubscription } from './replication-objects.ts'

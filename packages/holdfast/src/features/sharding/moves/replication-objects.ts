@@ -9,9 +9,9 @@
  *   R3. The teardown of each shard succeeds without the other, so an unreachable target cannot make
  *       the source retain WAL.
  */
-import type { Transaction } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import { sleep } from '../../../base/world/index.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import { sleep } from '../../../base/world/wait.ts'
 import { inBuckets, readServer, readTables } from './catalog.ts'
 import { driverMessageOf, MoveAborted } from './errors.ts'
 import type { MoveRun } from './move-run.ts'

@@ -9,18 +9,18 @@
  *       counts only if a second reading has it too, with the same epochs.
  *   V3. Only an operator gives a bucket without an owner to a shard, because its data may be lost.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Service } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Service } from '../../../model/service.ts'
+import { assignBuckets } from '../routing/unassigned.ts'
 import {
-  assignBuckets,
   type BucketOwnership,
-  formatBuckets,
   lockBuckets,
   publishRoutes,
   readDirectory,
   type Route,
-  type ShardDatabase,
-} from '../routing/index.ts'
+} from '../routing/ownership.ts'
+import { formatBuckets } from '../routing/bucket-ranges.ts'
+import type { ShardDatabase } from '../routing/membership.ts'
 import { SHORT } from './statement-options.ts'
 
 /** How the shards of a service disagree. */

@@ -1,8 +1,8 @@
 /**
  * Finds the rows that the target of a move would reject. It reads both shards and changes neither.
  */
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import type { Transaction } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import type { Transaction } from '../../../db/database.ts'
 import { inBuckets, type Table } from './catalog.ts'
 import { describeError, MoveAborted } from './errors.ts'
 import { readBatches } from './held-copy.ts'

@@ -2,7 +2,7 @@
  * Advances the target's sequences past the source's, so that the numbers of a moved key keep
  * increasing and never repeat.
  */
-import type { Transaction } from '../../../db/index.ts'
+import type { Transaction } from '../../../db/database.ts'
 import { readStandaloneSequences, type Sequence, type Table } from './catalog.ts'
 import { MoveAborted } from './errors.ts'
 

@@ -5,8 +5,8 @@
  * later lacks them, and would, for example, write no events for a subscription that was rolled back.
  * The target only gains records, because its other buckets depend on those that it has.
  */
-import { assert } from '../../../base/errors/index.ts'
-import type { Transaction } from '../../../db/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { Transaction } from '../../../db/database.ts'
 
 const TABLES = ['subscription', 'idempotency_scope', 'workflow_start'] as const
 

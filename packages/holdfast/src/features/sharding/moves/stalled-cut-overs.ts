@@ -4,7 +4,7 @@
  * their target. This needs no further privileges, and the move can still be resumed or reverted.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { World } from '../../../base/world/index.ts'
+import type { World } from '../../../base/world/world.ts'
 import type { MoverShard } from './move.ts'
 import { finishHandOver, unseal } from './ownership-transfer.ts'
 import { type MoveIdentity, Participant } from './participant.ts'

@@ -1,7 +1,7 @@
 /**
  * Helpers for the mover's statements.
  */
-import type { Database, Transaction, TransactionOptions } from '../../../db/index.ts'
+import type { Database, Transaction, TransactionOptions } from '../../../db/database.ts'
 
 /** The time limit of a statement whose duration does not depend on the amount of data. */
 export const SHORT: TransactionOptions = { timeoutMs: 15_000 }

@@ -2,10 +2,12 @@
  * The steps of a move. Each can be repeated, and continues from the phases that the shards record,
  * not from what the directory remembers. So a directory that has lost its last commits does no harm.
  */
-import { JOIN_MOVE_LOCK, type Transaction } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import { prepareUnassignedRows, readOwnership, syncUnassignedInbox } from '../routing/index.ts'
-import type { Deadline } from '../../../base/time/index.ts'
+import { JOIN_MOVE_LOCK } from '../../../db/tables/buckets.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import { prepareUnassignedRows, syncUnassignedInbox } from '../routing/unassigned.ts'
+import { readOwnership } from '../routing/ownership.ts'
+import type { Deadline } from '../../../base/time/deadline.ts'
 import { raiseAcceptedTokens, readAcceptedTokens } from './accepted-tokens.ts'
 import { COLUMNS_HASH_SQL, readTables, SCHEMA_VERSION_SQL, SERVER_START_SQL } from './catalog.ts'
 import { assertNothingLeftBehind } from './declaration-check.ts'

@@ -1,7 +1,7 @@
 /**
  * Decides from the catalogs of two shards whether rows can move between them. It does no I/O.
  */
-import type { BucketTable } from '../routing/index.ts'
+import type { BucketTable } from '../routing/bucket-tables.ts'
 import { orderByReferences, type Server, type Table } from './catalog.ts'
 import { findExhausted, labelOf, type Sequences, type SequenceValues } from './sequences.ts'
 

@@ -5,7 +5,7 @@
  * A checksum covers the text form of whole rows. `to_jsonb` would not tell a JSON null from an SQL
  * null, or one spelling of a `json` value from another.
  */
-import type { Transaction } from '../../../db/index.ts'
+import type { Transaction } from '../../../db/database.ts'
 import { type ForeignKey, inBuckets, type Table } from './catalog.ts'
 import { MoveAborted } from './errors.ts'
 

@@ -7,9 +7,9 @@
  *   A2. Without logical replication a move pauses its buckets for the whole copy. Such moves start
  *       with one bucket, and take more only while the pauses stay short.
  */
-import type { Operator } from '../../../db/index.ts'
-import type { Move } from '../moves/index.ts'
-import { formatBuckets } from '../routing/index.ts'
+import type { Operator } from '../../../db/audit.ts'
+import type { Move } from '../moves/move.ts'
+import { formatBuckets } from '../routing/bucket-ranges.ts'
 import type { CheckedPlan, MoveOptions, ShardOperations } from './operations.ts'
 import { isUnfinished } from './operator.ts'
 

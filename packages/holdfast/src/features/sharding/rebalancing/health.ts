@@ -2,8 +2,8 @@
  * Asks each shard whether it can serve its buckets. The directory and the load are on the first
  * shard, so they look normal while another one is down.
  */
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import type { ShardDatabase } from '../routing/index.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import type { ShardDatabase } from '../routing/membership.ts'
 import type { Finding } from './findings.ts'
 
 /**

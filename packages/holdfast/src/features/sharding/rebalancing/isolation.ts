@@ -2,7 +2,8 @@
  * Stores which buckets operators have isolated. Without this record, a rebalance at a quiet time
  * would fill the shard of an isolated bucket again.
  */
-import { auditStatement, type Database, type Operator } from '../../../db/index.ts'
+import { auditStatement, type Operator } from '../../../db/audit.ts'
+import type { Database } from '../../../db/database.ts'
 
 const SELECT = `
   select distinct on (bucket) bucket, shard from hf.shard_isolation order by bucket, at desc`

@@ -2,8 +2,8 @@
  * What operators can do with the shards of a service. All arguments and results are JSON, so the
  * command line uses the same interface for the databases and for the admin API of an instance.
  */
-import type { Operator } from '../../../db/index.ts'
-import type { Move, MoveCheck, MoveRequest } from '../moves/index.ts'
+import type { Operator } from '../../../db/audit.ts'
+import type { Move, MoveCheck, MoveRequest } from '../moves/move.ts'
 import type { Plan, PlannedMove } from './plan.ts'
 import type { Measure, ShardStatus } from './status.ts'
 

@@ -12,7 +12,8 @@
  *   P3. Unless P2 requires moves, a plan is empty if it would improve the balance by less than the
  *       tolerance or the sampling error, and it never makes the busiest shard busier by more.
  */
-import { assert, HoldfastError, usageError } from '../../../base/errors/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError, usageError } from '../../../base/errors/error.ts'
 
 /** The current state of a sharded service. */
 export interface Layout {

@@ -1,8 +1,8 @@
 /**
  * Combines the directory and the measured load into what operators see and what the planner needs.
  */
-import type { Load } from '../load/index.ts'
-import type { Move } from '../moves/index.ts'
+import type { Load } from '../load/load-store.ts'
+import type { Move } from '../moves/move.ts'
 import { diagnose, type Finding, type KeyShares } from './findings.ts'
 import type { ShardHealth, ShardProbe } from './health.ts'
 import { type Layout, SIGNIFICANT_OPERATIONS, sum, sumOn } from './planner.ts'

@@ -1,7 +1,7 @@
 /**
  * The text form of a set of buckets, such as `0-127,300`.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 
 /** Formats buckets as ascending ranges. */
 export function formatBuckets(buckets: readonly number[]): string {

@@ -1,9 +1,9 @@
 /**
  * Lists the tables whose rows belong to a bucket and move with it.
  */
-import type { Sharding } from '../../../model/index.ts'
-import type { Feature } from '../../../host/index.ts'
-import { projectionsFeature, streamsFeature } from '../../event-sourcing/index.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import type { Feature } from '../../../host/feature.ts'
+import { projectionsFeature, streamsFeature } from '../../event-sourcing/features.ts'
 import { BASE_FEATURES } from '../../registry/base-features.ts'
 import { bucketSql } from './bucket.ts'
 

@@ -11,8 +11,8 @@
  *   K3. The SQL uses only immutable built-in functions, so it can be a publication's row filter.
  */
 import { createHash } from 'node:crypto'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Sharding, ShardKeyType } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Sharding, ShardKeyType } from '../../../model/sharding/sharding-options.ts'
 
 /** The parts of a declaration that determine buckets. */
 export type BucketScheme = Pick<Sharding, 'buckets' | 'keyType'>

@@ -13,15 +13,12 @@
  *   G3. Nothing is held after the pause should have ended. That bounds the table, and the requests
  *       that then wait make the service end the cut-over.
  */
-import { assert } from '../../../base/errors/index.ts'
-import {
-  BUCKET_LOCK_SPACE,
-  type Database,
-  type Executor,
-  type Transaction,
-} from '../../../db/index.ts'
-import type { KeyBinding } from '../../../execution/context/index.ts'
-import type { Rows } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { BUCKET_LOCK_SPACE } from '../../../db/bucket-fence.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import type { Executor } from '../../../db/connection.ts'
+import type { KeyBinding } from '../../../execution/context/shards.ts'
+import type { Rows } from '../../../model/executor.ts'
 
 // `status` holds the bucket. A retry renews the record, because its earlier attempts may have failed.
 const RENEW = `on conflict (id) do update set created_at =

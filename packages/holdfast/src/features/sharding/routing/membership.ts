@@ -11,10 +11,14 @@
  *   J3. A shard that has joined is never initialized again, so an empty database cannot replace it.
  *   J4. Every step can be repeated, and several instances can run them at the same time.
  */
-import type { Database, Executor } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import type { Service, Sharding } from '../../../model/index.ts'
-import { uuid, type World } from '../../../base/world/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Executor } from '../../../db/connection.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
+import { uuid } from '../../../base/world/random.ts'
+import type { World } from '../../../base/world/world.ts'
 import { type BucketTable, bucketTablesOf } from './bucket-tables.ts'
 import { publishRoutes, readDirectory, type Route } from './ownership.ts'
 import { hasOnlySeedRows } from './seed-rows.ts'

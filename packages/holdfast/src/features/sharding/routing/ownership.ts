@@ -15,7 +15,8 @@
  *   W2. Each new owner has a higher epoch than every earlier one, so the highest epoch is the latest.
  *   W3. The state changes only under the bucket's exclusive lock (F1 in `db/bucket-fence.ts`).
  */
-import { BUCKET_LOCK_SPACE, type Executor } from '../../../db/index.ts'
+import { BUCKET_LOCK_SPACE } from '../../../db/bucket-fence.ts'
+import type { Executor } from '../../../db/connection.ts'
 
 /** What a shard does with a bucket. */
 export type BucketState = 'owned' | 'sealed' | 'incoming' | 'moved'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeClock, nodeTimers } from '../../../base/world/index.ts'
-import type { Database } from '../../../db/index.ts'
+import { nodeClock, nodeTimers } from '../../../base/world/node.ts'
+import type { Database } from '../../../db/database.ts'
 import type { BucketOwnership } from './ownership.ts'
 import { type RouteSource, RouteTable } from './route-table.ts'
 

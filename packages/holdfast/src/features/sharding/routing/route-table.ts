@@ -11,9 +11,10 @@
  *       shard that does not respond does not delay the others.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Database } from '../../../db/index.ts'
-import type { Deadline } from '../../../base/time/index.ts'
-import { sleep, type World } from '../../../base/world/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Deadline } from '../../../base/time/deadline.ts'
+import { sleep } from '../../../base/world/wait.ts'
+import type { World } from '../../../base/world/world.ts'
 import { type BucketOwnership, readDirectory, type Route } from './ownership.ts'
 
 /** A shard that the table can ask. */

@@ -16,20 +16,18 @@ import type {
   KeyBinding,
   Placement,
   RoutingTarget,
-  ServiceContext,
   ShardRouter,
-} from '../../../execution/context/index.ts'
-import {
-  type Database,
-  type Transaction,
-  type TransactionOptions,
-  DatabaseView,
-} from '../../../db/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import type { Sharding, ShardKeyContext, ShardKeyFunction } from '../../../model/index.ts'
-import { LoadMeter } from '../load/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import type { World } from '../../../base/world/index.ts'
+} from '../../../execution/context/shards.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import type { Database, Transaction, TransactionOptions } from '../../../db/database.ts'
+import { DatabaseView } from '../../../db/database-view.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import type { Sharding, ShardKeyFunction } from '../../../model/sharding/sharding-options.ts'
+import type { ShardKeyContext } from '../../../model/sharding/sharding.ts'
+import { LoadMeter } from '../load/load-meter.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import type { World } from '../../../base/world/world.ts'
 import { assertNotTruncated, bucketOf, canonicalKey } from './bucket.ts'
 import { holdBinding, tryBinding, writeBinding } from './key-bindings.ts'
 import { RouteTable } from './route-table.ts'

@@ -1,9 +1,9 @@
 /**
  * Runs one part of a scatter-gather query: one transaction for some buckets of one shard.
  */
-import type { Database, Transaction, TransactionOptions } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Sharding } from '../../../model/index.ts'
+import type { Database, Transaction, TransactionOptions } from '../../../db/database.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
 import { bucketSql } from './bucket.ts'
 
 /** Reads the rows for which the condition from `owned` holds. */

@@ -4,8 +4,8 @@
  * Migrations run on every shard, so each has such a seed row, although only the copy of its bucket's
  * owner counts. The other copies neither keep a new shard from joining nor a bucket from arriving.
  */
-import { isHoldfastError } from '../../../base/errors/index.ts'
-import type { Database, Transaction } from '../../../db/index.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
 
 /**
  * Returns the condition that a row was last written by the transaction of a migration. A transaction

@@ -5,9 +5,10 @@
  * would occupy the admission slots that the requests for the other shards need.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { ServiceContext, Shard } from '../../../execution/context/index.ts'
-import type { Database } from '../../../db/index.ts'
-import { isHoldfastError } from '../../../base/errors/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import type { Shard } from '../../../execution/context/shards.ts'
+import type { Database } from '../../../db/database.ts'
+import { isHoldfastError } from '../../../base/errors/error.ts'
 
 const PROBE_TIMEOUT_MS = 3_000
 const PROBE_INTERVAL_MS = 250

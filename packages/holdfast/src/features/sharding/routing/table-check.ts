@@ -1,9 +1,11 @@
 /**
  * Compares the tables that a sharded service declares with those of a migrated shard.
  */
-import type { Database, Executor } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Service, Sharding, ShardKeyType } from '../../../model/index.ts'
+import type { Database } from '../../../db/database.ts'
+import type { Executor } from '../../../db/connection.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding, ShardKeyType } from '../../../model/sharding/sharding-options.ts'
 import { quoteTable } from './bucket-tables.ts'
 import { IS_SERVICE_RELATION_SQL } from './service-relations.ts'
 

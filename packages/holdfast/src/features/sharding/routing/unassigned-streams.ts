@@ -1,9 +1,11 @@
 /**
  * Assigns the streams from before a service was sharded to their buckets, and checks the buckets of the others.
  */
-import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Service, Sharding } from '../../../model/index.ts'
+import type { Database } from '../../../db/database.ts'
+import { UNASSIGNED_BUCKET } from '../../../db/tables/buckets.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
 import { STREAM_BUCKET_TABLES } from './bucket-tables.ts'
 import { bucketOf } from './bucket.ts'
 

@@ -12,21 +12,21 @@
  *       including what compensations have changed in them.
  *   U3. No move starts that would separate a child from a parent that still needs it.
  */
-import { receivePrincipal } from '../../../execution/auth/index.ts'
-import { type Database, UNASSIGNED_BUCKET } from '../../../db/index.ts'
-import { assert, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import {
-  eventSourcesOf,
-  type Principal,
-  type Schema,
-  type Service,
-  type ShardKeyContext,
-  type ShardKeyFunction,
-  WORKFLOW_JOB_PREFIX,
-} from '../../../model/index.ts'
-import type { OutboxHeaders } from '../../../execution/outbox/index.ts'
-import { decodeValue } from '../../jobs/index.ts'
-import { validate } from '../../../model/serialization/index.ts'
+import { receivePrincipal } from '../../../execution/auth/principal.ts'
+import type { Database } from '../../../db/database.ts'
+import { UNASSIGNED_BUCKET } from '../../../db/tables/buckets.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { eventSourcesOf } from '../../../model/workflows/workflow.ts'
+import type { Principal } from '../../../model/principal.ts'
+import type { Schema } from '../../../model/schema.ts'
+import type { Service } from '../../../model/service.ts'
+import type { ShardKeyContext } from '../../../model/sharding/sharding.ts'
+import type { ShardKeyFunction } from '../../../model/sharding/sharding-options.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../../model/jobs/job.ts'
+import type { OutboxHeaders } from '../../../execution/outbox/stored-event.ts'
+import { decodeValue } from '../../jobs/values.ts'
+import { validate } from '../../../model/serialization/validate.ts'
 import { bucketOf } from './bucket.ts'
 import { type AssignMode, assignStreams } from './unassigned-streams.ts'
 

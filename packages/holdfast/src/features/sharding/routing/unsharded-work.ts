@@ -7,14 +7,11 @@
  * The reverse holds too: work that has a shard key may not write to a table that has none, because
  * the write would reach one shard's copy and stay behind in a move.
  */
-import {
-  type Database,
-  SERVICE_BUCKET,
-  type Statement,
-  type Transaction,
-} from '../../../db/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Sharding } from '../../../model/index.ts'
+import type { Database, Transaction } from '../../../db/database.ts'
+import { SERVICE_BUCKET } from '../../../db/tables/buckets.ts'
+import type { Statement } from '../../../db/connection.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Sharding } from '../../../model/sharding/sharding-options.ts'
 import { quoteTable } from './bucket-tables.ts'
 
 const MARK_ROWS: Statement = {

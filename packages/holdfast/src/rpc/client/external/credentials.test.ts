@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { apiEdge, recordingClient } from '../../../../../../test/support/external-service.ts'
 import { json } from '../../../../../../test/support/scripted-server.ts'
-import type { CredentialsSource } from '../../../model/index.ts'
+import type { CredentialsSource } from '../../../model/external-credentials.ts'
 
 /** A provider that accepts only the token that it issued last. Tokens last 100 seconds. */
 async function provider(source?: CredentialsSource) {

@@ -12,15 +12,18 @@
  *       one per call.
  *   K5. No error contains credentials, or anything that a source threw other than a `HoldfastError`.
  */
-import { assert, HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
-import {
-  type CredentialsSource,
-  describeUnknownOption,
-  type ExternalCredentials,
-  HTTP_TOKEN,
-  type IssuedCredentials,
-} from '../../../model/index.ts'
-import type { Abort, Clock, OutgoingRequest, WireResponse } from '../../../base/world/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { isError } from '../../../base/errors/is-error.ts'
+import type {
+  CredentialsSource,
+  ExternalCredentials,
+  IssuedCredentials,
+} from '../../../model/external-credentials.ts'
+import { describeUnknownOption } from '../../../model/options.ts'
+import { HTTP_TOKEN } from '../../../model/http-route.ts'
+import type { Abort, OutgoingRequest, WireResponse } from '../../../base/world/network.ts'
+import type { Clock } from '../../../base/world/world.ts'
 import type { CallContext, EdgeRuntime } from '../types.ts'
 import { sendFollowingRedirects } from './redirect.ts'
 

@@ -2,21 +2,16 @@
  * Decodes a request to an external service into an operation and its input. It is the inverse of
  * `request.ts`, and lets a stub implement a contract.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import {
-  type Command,
-  type Contract,
-  type NamedOperation,
-  type Query,
-  ROUTE_PARAMETER,
-} from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Command, Contract, NamedOperation, Query } from '../../../model/contract.ts'
+import { ROUTE_PARAMETER } from '../../../model/external-route.ts'
 import {
   decodeTextFields,
-  isPlainObject,
   kindOf,
-  parseJson,
   type TextField,
-} from '../../../model/serialization/index.ts'
+} from '../../../model/serialization/text-fields.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
+import { parseJson } from '../../../model/serialization/json.ts'
 import { header } from '../../protocol/headers.ts'
 import { readKey } from '../../protocol/idempotency-key.ts'
 import { DELIMITERS, FORM_TYPE, type Layout, layoutOf } from './layout.ts'

@@ -2,8 +2,8 @@
  * Writes the values of an external request as text, query or form fields, or JSON. A value that has
  * no unambiguous encoding is rejected.
  */
-import type { FieldStyle } from '../../../model/index.ts'
-import { isPlainObject } from '../../../model/serialization/index.ts'
+import type { FieldStyle } from '../../../model/external-route.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
 import { DELIMITERS } from './layout.ts'
 
 type Path = readonly (string | number)[]

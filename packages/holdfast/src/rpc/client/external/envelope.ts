@@ -2,7 +2,8 @@
  * Adapts the request of one attempt to an external service: its base path, its headers and its
  * idempotency header.
  */
-import { ACCEPT_ENCODING, type OutgoingRequest } from '../../../base/world/index.ts'
+import { ACCEPT_ENCODING } from '../../../base/world/decompress.ts'
+import type { OutgoingRequest } from '../../../base/world/network.ts'
 import { header } from '../../protocol/headers.ts'
 import { writeUnquotedKey } from '../../protocol/idempotency-key.ts'
 import type { CallContext, EdgeRuntime } from '../types.ts'

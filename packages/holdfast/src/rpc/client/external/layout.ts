@@ -2,7 +2,8 @@
  * Decides where each field of an external operation's input goes. The encoder and the decoder both
  * use it, so that they agree.
  */
-import type { Command, FieldStyle, Query } from '../../../model/index.ts'
+import type { Command, Query } from '../../../model/contract.ts'
+import type { FieldStyle } from '../../../model/external-route.ts'
 
 /** A command or query of an external service. */
 export type ExternalOperation = (Command | Query) & { readonly name: string }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from '../client.ts'
-import type { WireHandler } from '../../../base/world/index.ts'
+import type { WireHandler } from '../../../base/world/network.ts'
 import {
   apiEdge,
   externalService,

@@ -16,8 +16,8 @@
  *   - Changing POST to GET after a 301 or 302, as browsers do. The GET's 200 would confirm a
  *     command that never ran.
  */
-import { voidSchema } from '../../../model/index.ts'
-import type { OutgoingRequest, WireResponse } from '../../../base/world/index.ts'
+import { voidSchema } from '../../../model/schema.ts'
+import type { OutgoingRequest, WireResponse } from '../../../base/world/network.ts'
 import type { EdgeRuntime, CallContext } from '../types.ts'
 import { header } from '../../protocol/headers.ts'
 import type { ExternalOperation } from './layout.ts'

@@ -6,7 +6,9 @@ import {
   requestText,
   respond,
 } from '../../../../../../test/support/external-service.ts'
-import { command, contract, edge, external, type HttpRoute, query } from '../../../model/index.ts'
+import { command, contract, type HttpRoute, query } from '../../../model/contract.ts'
+import { edge } from '../../../model/edge.ts'
+import { external } from '../../../model/system.ts'
 import { decodeExternalRequest } from './decode-request.ts'
 
 const item = z.object({ id: z.int(), tags: z.array(z.string()).optional() })

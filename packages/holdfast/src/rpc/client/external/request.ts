@@ -11,8 +11,9 @@
  *   A3. A value that has no unambiguous encoding is rejected before anything is sent, with an error
  *       that names the field.
  */
-import { ROUTE_PARAMETER } from '../../../model/index.ts'
-import { isPlainObject, publicIssues } from '../../../model/serialization/index.ts'
+import { ROUTE_PARAMETER } from '../../../model/external-route.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
+import { publicIssues } from '../../../model/serialization/validate.ts'
 import { type EncodedRequest, type EdgeRuntime, createFailure, type Interceptor } from '../types.ts'
 import { toDelimitedText, toJson, toPairs, toText, UnencodableValue } from './encode-values.ts'
 import { type Layout, layoutOf } from './layout.ts'

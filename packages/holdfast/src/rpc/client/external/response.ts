@@ -9,16 +9,17 @@
  *   E3. A failure carries the response in `error.response`. The error's `detail` and `fix` are
  *       forwarded to our own callers, so they contain no values from the body.
  */
+import { assert } from '../../../base/errors/assert.ts'
+import type { Code } from '../../../base/errors/code.ts'
 import {
-  assert,
-  type Code,
   type ExternalResponse,
   type HoldfastErrorOptions,
   isHoldfastError,
-} from '../../../base/errors/index.ts'
-import { describeIssues, type Issue, voidSchema } from '../../../model/index.ts'
-import type { OutcomeClass } from '../../../policy/index.ts'
-import { decompress, type WireResponse } from '../../../base/world/index.ts'
+} from '../../../base/errors/error.ts'
+import { describeIssues, type Issue, voidSchema } from '../../../model/schema.ts'
+import type { OutcomeClass } from '../../../policy/outcome-class.ts'
+import { decompress } from '../../../base/world/decompress.ts'
+import type { WireResponse } from '../../../base/world/network.ts'
 import {
   type EdgeRuntime,
   type CallResult,
@@ -32,7 +33,8 @@ import { RESPONSE_BYTES_MAX } from '../send.ts'
 import { readDegraded } from '../../protocol/degraded.ts'
 import { header, isJson } from '../../protocol/headers.ts'
 import { classifyResponse } from '../../protocol/retry-hints.ts'
-import { parseJson, publicIssues, validate } from '../../../model/serialization/index.ts'
+import { parseJson } from '../../../model/serialization/json.ts'
+import { publicIssues, validate } from '../../../model/serialization/validate.ts'
 import { type Problem, readProblem } from '../../protocol/problem-details.ts'
 import { classifyStatus, failureForErrorClass } from '../../protocol/status.ts'
 

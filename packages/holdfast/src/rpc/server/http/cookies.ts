@@ -1,9 +1,11 @@
 /**
  * Reads the `Cookie` header and writes `Set-Cookie` (RFC 6265).
  */
-import { decodeCookieValue } from '../../../execution/auth/index.ts'
-import { type CookieOptions, describeUnknownOption, HTTP_TOKEN } from '../../../model/index.ts'
-import { durationMs } from '../../../base/time/index.ts'
+import { decodeCookieValue } from '../../../execution/auth/credential.ts'
+import type { CookieOptions } from '../../../model/http-response.ts'
+import { describeUnknownOption } from '../../../model/options.ts'
+import { HTTP_TOKEN } from '../../../model/http-route.ts'
+import { durationMs } from '../../../base/time/duration.ts'
 
 /** Returns the first cookie with this name, which is the one with the most specific path. */
 export function readCookie(header: string | undefined, name: string): string | undefined {

@@ -11,8 +11,9 @@
  *
  * @see https://fetch.spec.whatwg.org/#http-cors-protocol
  */
-import type { Cors, System } from '../../../model/index.ts'
-import type { IncomingRequest, WireHandler, WireResponse } from '../../../base/world/index.ts'
+import type { Cors } from '../../../model/http-api.ts'
+import type { System } from '../../../model/system.ts'
+import type { IncomingRequest, WireHandler, WireResponse } from '../../../base/world/network.ts'
 import { header } from '../../protocol/headers.ts'
 import { type CallableOperation, createRouter } from '../router.ts'
 import { addToList } from './response-head.ts'

@@ -8,8 +8,8 @@
  *
  * Source: the Fetch Metadata section of OWASP's CSRF Prevention Cheat Sheet.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Cors } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Cors } from '../../../model/http-api.ts'
 import { header } from '../../protocol/headers.ts'
 
 type Headers = Readonly<Record<string, string>>

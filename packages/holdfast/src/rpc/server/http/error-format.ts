@@ -10,14 +10,12 @@
  *       in the member `body`. Generated clients derive their outcomes from them.
  *   F3. A prebuilt rejection is converted once, so shedding load stays cheap.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { type IncomingRequest, utf8, type WireResponse } from '../../../base/world/index.ts'
-import {
-  describeIssues,
-  type ErrorBody,
-  type HttpApi,
-  type PublicError,
-} from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { IncomingRequest, WireResponse } from '../../../base/world/network.ts'
+import { utf8 } from '../../../base/world/node.ts'
+import { describeIssues } from '../../../model/schema.ts'
+import type { ErrorBody, PublicError } from '../../../model/error-body.ts'
+import type { HttpApi } from '../../../model/http-api.ts'
 import { header } from '../../protocol/headers.ts'
 import { PROBLEM } from '../../protocol/problem-details.ts'
 import { addToList } from './response-head.ts'

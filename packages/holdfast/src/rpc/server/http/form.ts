@@ -6,8 +6,9 @@
  *   F2. A name is never interpreted as a path, so it cannot build nested objects or reach a
  *       prototype. The only suffixes with a meaning are `[]`, which is removed, and `[json]`.
  */
-import type { HoldfastError } from '../../../base/errors/index.ts'
-import { parseJson, type TextField } from '../../../model/serialization/index.ts'
+import type { HoldfastError } from '../../../base/errors/error.ts'
+import { parseJson } from '../../../model/serialization/json.ts'
+import type { TextField } from '../../../model/serialization/text-fields.ts'
 import { excerpt, malformedError } from '../body.ts'
 import { checkMultipart } from './multipart-limits.ts'
 

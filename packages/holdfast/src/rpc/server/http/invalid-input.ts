@@ -6,10 +6,15 @@
  * cause a 500 on almost any route. The input is searched only after a failure, so other requests pay
  * nothing, and a handler can still accept such text. The failure is logged either way.
  */
-import { type Effect, HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import { isConversionError } from '../../../db/index.ts'
-import { decodeCursor, describeIssues, type HttpApi } from '../../../model/index.ts'
-import { isPlainObject, publicIssues, unstorable } from '../../../model/serialization/index.ts'
+import type { Effect } from '../../../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { isConversionError } from '../../../db/sqlstate.ts'
+import { decodeCursor } from '../../../model/pagination.ts'
+import { describeIssues } from '../../../model/schema.ts'
+import type { HttpApi } from '../../../model/http-api.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
+import { publicIssues } from '../../../model/serialization/validate.ts'
+import { unstorable } from '../../../model/serialization/encoder.ts'
 import { isInputFault } from '../../protocol/input-fault.ts'
 import { isOperatorOnly, problemReply, type Reply } from '../../protocol/problem-details.ts'
 import type { RequestContext } from '../types.ts'

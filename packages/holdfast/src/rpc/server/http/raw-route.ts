@@ -6,8 +6,10 @@
  *   R2. `X-Forwarded-For` has only the address that Holdfast trusts, because libraries limit rates by it.
  *   R3. The handler may have written anything, so every failure has an unknown effect.
  */
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import { type Handler, isRawRoute } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Handler } from '../../../model/handler.ts'
+import { isRawRoute } from '../../../model/streaming/streamed-routes.ts'
 import { header } from '../../protocol/headers.ts'
 import type { Reply } from '../../protocol/problem-details.ts'
 import { malformedError } from '../body.ts'

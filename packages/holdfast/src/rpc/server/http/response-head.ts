@@ -4,7 +4,9 @@
  * Invariant: a name or value is checked when it is set, inside the transaction. A response that
  * could not be sent, or that would contain an injected header, is therefore never committed.
  */
-import { HTTP_TOKEN, type HttpResponse, type HttpRoute } from '../../../model/index.ts'
+import { HTTP_TOKEN } from '../../../model/http-route.ts'
+import type { HttpResponse } from '../../../model/http-response.ts'
+import type { HttpRoute } from '../../../model/contract.ts'
 import { formatCookie } from './cookies.ts'
 
 /** The parts of a public response other than its body. */

@@ -9,17 +9,17 @@
  *   I3. A webhook's body is parsed only after its signature has been verified. Its query string is
  *       not signed, so it must have none.
  */
-import { assert } from '../../../base/errors/index.ts'
-import type { HttpRoute, Issue, Schema } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { HttpRoute } from '../../../model/contract.ts'
+import type { Issue, Schema } from '../../../model/schema.ts'
+import { andThen, validate } from '../../../model/serialization/validate.ts'
+import { checkShape } from '../../../model/serialization/json.ts'
 import {
-  andThen,
-  checkShape,
   decodeTextFields,
-  isPlainObject,
   kindOf,
   type TextField,
-  validate,
-} from '../../../model/serialization/index.ts'
+} from '../../../model/serialization/text-fields.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
 import { header } from '../../protocol/headers.ts'
 import { excerpt, malformedError, parseJsonBody, readBytes } from '../body.ts'
 import type { Params } from '../router.ts'

@@ -1,10 +1,13 @@
 /**
  * Derives the principal of a verified webhook, so that its handler runs within one tenant.
  */
-import { parsePrincipal } from '../../../execution/auth/index.ts'
-import { findDatabaseError } from '../../../db/index.ts'
-import { assert, HoldfastError } from '../../../base/errors/index.ts'
-import type { Principal, Service, WebhookPrincipalContext } from '../../../model/index.ts'
+import { parsePrincipal } from '../../../execution/auth/principal.ts'
+import { findDatabaseError } from '../../../db/sqlstate.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Principal } from '../../../model/principal.ts'
+import type { Service } from '../../../model/service.ts'
+import type { WebhookPrincipalContext } from '../../../model/tenancy.ts'
 
 /**
  * Runs the function in `tenancy.webhooks` for the command `name`. Returns `undefined` if the webhook

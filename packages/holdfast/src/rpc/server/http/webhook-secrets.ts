@@ -1,8 +1,10 @@
 /**
  * Reads the secrets of webhook routes from the environment, and checks them when a service starts.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Environment, Service, Webhook } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Environment } from '../../../model/dependency.ts'
+import type { Service } from '../../../model/service.ts'
+import type { Webhook } from '../../../model/http-route.ts'
 
 /** Each secret costs one HMAC of the body per request, and a rotation needs two. */
 const SECRETS_MAX = 4

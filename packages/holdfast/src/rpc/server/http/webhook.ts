@@ -10,17 +10,18 @@
  * Sources: the Standard Webhooks specification 1.0, and the webhook guides of Stripe and GitHub.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { HoldfastError } from '../../../base/errors/index.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
 import type {
   VerifiedWebhook,
   Webhook,
   WebhookRequest,
   WebhookScheme,
   WebhookVerifier,
-} from '../../../model/index.ts'
-import { isPlainObject, parseJson } from '../../../model/serialization/index.ts'
-import { durationMs } from '../../../base/time/index.ts'
+} from '../../../model/http-route.ts'
+import { isPlainObject } from '../../../model/serialization/shape.ts'
+import { parseJson } from '../../../model/serialization/json.ts'
+import { durationMs } from '../../../base/time/duration.ts'
 import { readWebhookSecrets, toWebhookKey } from './webhook-secrets.ts'
 
 /** A sender signs with each of its active secrets, of which there are rarely more than two. */

@@ -15,10 +15,11 @@ import {
   isPlaceholder,
   isUnknownWrites,
   readerSuffix,
-} from '../../../db/positions/index.ts'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { awaitsEvents, findEventDependents, REQUESTS_IN_FLIGHT_MAX } from '../../../model/index.ts'
-import { accountNameOf } from '../../../telemetry/index.ts'
+} from '../../../db/positions/receipts.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { awaitsEvents, findEventDependents } from '../../../model/read-models.ts'
+import { REQUESTS_IN_FLIGHT_MAX } from '../../../model/limits.ts'
+import { accountNameOf } from '../../../telemetry/context.ts'
 import { staleDegradation } from '../../protocol/degraded.ts'
 import { header } from '../../protocol/headers.ts'
 import { isSessionRead } from '../positions.ts'

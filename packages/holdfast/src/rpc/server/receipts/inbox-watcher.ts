@@ -7,10 +7,12 @@
  *       A row on any shard proves the effect, because a move copies the two together.
  *   W3. Nothing runs while there is no waiter.
  */
-import { Wakeup } from '../../../base/async/index.ts'
-import { type Database, whenVisible } from '../../../db/index.ts'
-import type { ServiceContext } from '../../../execution/context/index.ts'
-import { captureContext, reportError } from '../../../telemetry/index.ts'
+import { Wakeup } from '../../../base/async/wakeup.ts'
+import type { Database } from '../../../db/database.ts'
+import { whenVisible } from '../../../db/distribution.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import { captureContext } from '../../../telemetry/context.ts'
+import { reportError } from '../../../telemetry/report-error.ts'
 
 /** The interval is a quarter of the youngest waiter's age, within these bounds. */
 const POLL_MS = { min: 5, max: 100 }

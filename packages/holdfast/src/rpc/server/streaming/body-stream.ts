@@ -6,9 +6,11 @@
  *   B2. However the stream ends, its slot, its timers and its source are released.
  *   B3. A download that ends early fails, so that a client cannot take it for the whole.
  */
-import { HoldfastError, isHoldfastError } from '../../../base/errors/index.ts'
-import { type ResponseStream, type TimedSignal, withDeadline } from '../../../base/world/index.ts'
-import { captureContext, reportError } from '../../../telemetry/index.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import type { ResponseStream } from '../../../base/world/network.ts'
+import { type TimedSignal, withDeadline } from '../../../base/world/wait.ts'
+import { captureContext } from '../../../telemetry/context.ts'
+import { reportError } from '../../../telemetry/report-error.ts'
 import { operationNameOf, type RequestContext, type ServerContext, slotOwnerOf } from '../types.ts'
 import type { TransferKind } from './transfers.ts'
 

@@ -3,9 +3,9 @@
  *
  * @see RFC 9110, sections 13.2.2 and 14
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { parseHttpDateMs } from '../../../base/world/index.ts'
-import type { ByteRange } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { parseHttpDateMs } from '../../../base/world/timestamp.ts'
+import type { ByteRange } from '../../../model/streaming/streamed-output.ts'
 
 type Headers = Readonly<Record<string, string | undefined>>
 

@@ -2,16 +2,16 @@
  * Builds the response of a download, after its handler's transaction has ended.
  */
 import { hash } from 'node:crypto'
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import type { TimedSignal } from '../../../base/world/index.ts'
-import {
-  type ByteRange,
-  type Chunks,
-  describeUnknownOption,
-  type Download,
-  type Streaming,
-} from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import type { TimedSignal } from '../../../base/world/wait.ts'
+import type {
+  ByteRange,
+  Chunks,
+  Download,
+  Streaming,
+} from '../../../model/streaming/streamed-output.ts'
+import { describeUnknownOption } from '../../../model/options.ts'
 import { header } from '../../protocol/headers.ts'
 import { problemReply, type Reply } from '../../protocol/problem-details.ts'
 import { runPreparePhase, toPrepareError } from '../prepare-phase.ts'

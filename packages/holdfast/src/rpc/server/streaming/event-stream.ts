@@ -4,11 +4,13 @@
  * Invariant: a connection ends when its credential expires, and after a few minutes in any case. The
  * client then reconnects, and is authenticated and authorized again.
  */
-import { assert } from '../../../base/errors/index.ts'
-import type { TimedSignal } from '../../../base/world/index.ts'
-import type { Transaction } from '../../../db/index.ts'
-import { FINAL_EVENT_ID, type ServiceContext } from '../../../execution/context/index.ts'
-import { type EventSelection, Unverified } from '../../../model/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import type { TimedSignal } from '../../../base/world/wait.ts'
+import type { Transaction } from '../../../db/database.ts'
+import { FINAL_EVENT_ID } from '../../../execution/context/handler-hooks.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
+import type { EventSelection } from '../../../model/streaming/streamed-output.ts'
+import { Unverified } from '../../../model/authenticator.ts'
 import type { Reply } from '../../protocol/problem-details.ts'
 import { rejectCredential } from '../auth-stages.ts'
 import { operationOf, type RequestContext, type ServerContext } from '../types.ts'

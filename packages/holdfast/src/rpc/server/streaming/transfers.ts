@@ -6,9 +6,9 @@
  *   T1. When all slots of a kind are taken, a client gets one only from a client that has more.
  *   T2. After `drain`, none starts, event streams end at once, and the others within `DRAIN_MS`.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import type { Timers } from '../../../base/world/index.ts'
-import { FairSlots } from '../../../policy/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import type { Timers } from '../../../base/world/world.ts'
+import { FairSlots } from '../../../policy/fair-slots.ts'
 
 const SLOTS = { uploads: 256, downloads: 1_024, 'event streams': 10_000 }
 

@@ -2,10 +2,10 @@
  * Runs the part of a request in which its files arrive. It has the upload's time limit, and the
  * request's own deadline starts again when it ends.
  */
-import { HoldfastError } from '../../../base/errors/index.ts'
-import { Deadline } from '../../../base/time/index.ts'
-import { withDeadline } from '../../../base/world/index.ts'
-import { uploadTimeoutMs } from '../../../model/index.ts'
+import { HoldfastError } from '../../../base/errors/error.ts'
+import { Deadline } from '../../../base/time/deadline.ts'
+import { withDeadline } from '../../../base/world/wait.ts'
+import { uploadTimeoutMs } from '../../../model/streaming/upload.ts'
 import { startTimeout } from '../stages.ts'
 import { type RequestContext, runForTransfer, type ServerContext, slotOwnerOf } from '../types.ts'
 import { slowUploadError, type Upload } from './upload.ts'

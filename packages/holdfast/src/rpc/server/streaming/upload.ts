@@ -7,15 +7,18 @@
  *   U3. Nothing is written to disk, and only a few chunks are in memory.
  */
 import { createHash, type Hash } from 'node:crypto'
-import { assert, HoldfastError, isError, isHoldfastError } from '../../../base/errors/index.ts'
-import type { IncomingRequest } from '../../../base/world/index.ts'
-import type { FormPart, ServiceContext } from '../../../execution/context/index.ts'
+import { assert } from '../../../base/errors/assert.ts'
+import { HoldfastError, isHoldfastError } from '../../../base/errors/error.ts'
+import { isError } from '../../../base/errors/is-error.ts'
+import type { IncomingRequest } from '../../../base/world/network.ts'
+import type { FormPart } from '../../../execution/context/multipart.ts'
+import type { ServiceContext } from '../../../execution/context/service-context.ts'
 import {
   uploadBodyBytesMax,
   type UploadContext,
   type UploadedFile,
   type UploadOptions,
-} from '../../../model/index.ts'
+} from '../../../model/streaming/upload.ts'
 import { assertNotEncoded, BODY_BYTES_MAX, excerpt, malformedError } from '../body.ts'
 import { decodeFormFields, isMultipart, type SentFields } from '../http/form.ts'
 import { readBoundary } from '../http/multipart-limits.ts'
